@@ -77,8 +77,6 @@ type Self struct {
 	Rev    int64
 	Leader uint64
 	Age    time.Duration
-	// Rights is nil if the node has version 0.3.0 or earlier.
-	Rights *Rights
 }
 
 // Rights describes the files that a caller may read and write, apart from those of its locks

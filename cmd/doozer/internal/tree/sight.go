@@ -27,8 +27,11 @@ func SightOf(ctx context.Context, db *client.Client) (*Sight, error) {
 	if err != nil {
 		return nil, err
 	}
+	rights, err := db.Rights(ctx)
+	if err != nil {
+		return nil, err
+	}
 	s := &Sight{Identity: self.Identity, Globs: []string{"/**"}, Dirs: []string{"/"}}
-	rights := self.Rights
 	if rights == nil {
 		return s, s.probe(ctx, db)
 	}
