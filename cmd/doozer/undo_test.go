@@ -222,6 +222,16 @@ func TestDelWarnsOfLiveHolder(t *testing.T) {
 	})
 }
 
+func TestDelSaysThatUndoOmitsSessions(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		n.Write(t, "/session/"+strings.Repeat("a", 32), `{"v":1,"ttl_ms":10000}`)
+		n.Write(t, "/session/timeout", "30")
+		if got := stderrOf(t, n, "del -r /session"); !strings.Contains(got, "sessions can't be restored; to undo this") {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
 // asOlderNode makes the node of n look like one of 0.3.0, which doesn't report rights.
 func asOlderNode(n *clitest.Node) {
 	n.Intercept(func(m any) {
