@@ -81,8 +81,8 @@ type Self struct {
 	Rights *Rights
 }
 
-// Rights describes the files that a caller may read and write, apart from those of its locks
-// and sessions.
+// Rights describes the files that a caller may read and write, apart from its lock and
+// session files.
 type Rights struct {
 	// Readable has the widest directories that it may read. "/" is the whole store.
 	Readable []string

@@ -140,7 +140,7 @@ func (w *printedWorld) writeTheirs() int64 {
 	return w.node.Write(w.T, path, w.theirs[path])
 }
 
-// mine returns the files that the commands change. It checks those of the colleague.
+// mine returns the files that the commands change. It checks the colleague's files.
 func (w *printedWorld) mine(after string) snapshot {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -1,6 +1,6 @@
 package bulk
 
-// This file tells the user which files an undo changes, and whose changes it takes back.
+// This file reports which files an undo changes, and whose changes it takes back.
 
 import (
 	"context"

@@ -6,12 +6,12 @@ import (
 	"strconv"
 )
 
-// Result is what a verb has written.
+// Result describes the writes of a verb.
 type Result struct {
 	// Revs are the revs of the verb's own transactions, in ascending order. People pass them to
 	// undo, so a verb that has changed nothing has none.
 	Revs []int64
-	// Summary says what was changed, or why nothing was. It is optional.
+	// Summary describes the change, or why nothing was changed. It is optional.
 	Summary string
 	// Undo is the command line that takes back the change. It follows a Summary.
 	Undo string

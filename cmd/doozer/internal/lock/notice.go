@@ -21,7 +21,7 @@ const (
 	noticeTimeout = 2 * time.Second
 )
 
-// startNotice tells a person at a terminal whom s waits for, unless stop is called within
+// startNotice reports on a terminal whom s waits for, unless stop is called within
 // noticeDelay. Nothing is printed after stop has returned.
 func (c *command) startNotice(ctx context.Context, s *session.Session) (stop func()) {
 	if !cli.IsTerminal(c.Stderr) || c.Format == cli.FormatJSON {

@@ -98,7 +98,7 @@ func (r Revs) UndoCommand(env *cli.Env, flags UndoFlags) string {
 	return fmt.Sprintf("%s undo %s%s", env.Invocation(), r, flags)
 }
 
-// Summary says how many files were changed.
+// Summary reports the number of changed files.
 func (d Done) Summary() string {
 	text := "changed " + cli.Count(d.Files, "file")
 	if len(d.Revs) > 1 {
