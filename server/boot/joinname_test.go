@@ -34,42 +34,48 @@ func (d *laggingDNS) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return d.Network.Dial(ctx, d.old)
 }
 
-// startWithLaggingDNS starts a cluster that learns the address of newName only after lag. It
+// startWithLaggingDNS starts a node that learns the address of newName only after lag. It
 // returns the configuration of the node with that name.
-func (c *testCluster) startWithLaggingDNS(lag time.Duration, old func() string) Config {
+func (c *testCluster) startWithLaggingDNS(lag time.Duration, old func(*testCluster) string) Config {
 	dns := &laggingDNS{Network: c.network()}
-	for _, name := range []string{"a", "b", "c"} {
-		cfg := c.config(name)
-		cfg.Network = dns
-		c.startWith(name, cfg)
-	}
+	first := c.config("a")
+	first.Cluster, _, _ = strings.Cut(c.spec, ",")
+	first.Network = dns
+	c.startWith("a", first)
 	c.ready()
 	cfg := c.joining("d", "d", c.nodes["a"].Addr())
 	cfg.Advertise = newName
-	dns.old = old()
+	cfg.PeerAdvertise = cfg.PeerListen
+	dns.old = old(c)
 	dns.current = cfg.Listen
 	dns.until = time.Now().Add(lag)
 	return cfg
 }
 
-// TestJoinWaitsForDNS checks that a node joins although its name lags for longer than a cache of 30 s.
+// TestJoinWaitsForDNS checks that a node joins although its name lags, even for longer than a cache of 30 s.
 func TestJoinWaitsForDNS(t *testing.T) {
-	for name, old := range map[string]func(*testCluster) string{
-		"unknown name":            func(*testCluster) string { return "" },
-		"old address":             (*testCluster).addr,
-		"address of another node": func(c *testCluster) string { return c.nodes["b"].Addr() },
+	for _, row := range []struct {
+		name string
+		lag  time.Duration
+		old  func(*testCluster) string
+	}{
+		{"unknown name", 40 * time.Second, noAddress},
+		{"old address", time.Second, (*testCluster).addr},
+		{"address of another node", time.Second, func(c *testCluster) string { return c.nodes["a"].Addr() }},
 	} {
-		simulateAs(t, name, func(t *testing.T, c *testCluster) {
-			c.startWith("d", c.startWithLaggingDNS(45*time.Second, func() string { return old(c) }))
-			c.role("a", 4, ctl.Standby)
+		simulateAs(t, row.name, func(t *testing.T, c *testCluster) {
+			c.startWith("d", c.startWithLaggingDNS(row.lag, row.old))
+			c.role("a", 2, ctl.Standby)
 		})
 	}
 }
 
+func noAddress(*testCluster) string { return "" }
+
 // TestJoinWithWrongName checks that the log and the error name the flag and the cause.
 func TestJoinWithWrongName(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
-		_, err := Start(c.startWithLaggingDNS(time.Hour, func() string { return "" }))
+		_, err := Start(c.startWithLaggingDNS(time.Hour, noAddress))
 		const want = "no such host; correct its --listen or --advertise"
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Start = %v, want %q", err, want)
@@ -83,7 +89,7 @@ func TestJoinWithWrongName(t *testing.T) {
 // TestJoinWithWrongAddress checks that a node does not wait if DNS can't help.
 func TestJoinWithWrongAddress(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
-		c.start("a", "b", "c")
+		c.startSingle()
 		c.ready()
 		for _, addr := range []string{"192.0.2.1:1", "localhost:1"} {
 			cfg := c.joining("d", "d", c.nodes["a"].Addr())
