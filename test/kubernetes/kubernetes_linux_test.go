@@ -62,6 +62,8 @@ func testRound(n namespace, target string) {
 }
 
 // evictAll evicts each pod as soon as the disruption budget allows it, as drains of their machines do.
+// Whether a pod stops too early depends on the order in which the caches expire. So evictAll takes
+// the pods in the opposite order to a rollout.
 func (n namespace) evictAll() {
 	refused := false
 	for _, pod := range threePods {
