@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"time"
 
@@ -25,19 +24,9 @@ import (
 // many is the number of programs that write or read at once.
 const many = 100
 
-// writers returns many, unless the machine is too small for that. The manual prescribes two
-// processors for each node. With fewer, one garbage collection of the largest store takes seconds.
-// Many writers then end no node, but the leaders change, and few writes succeed.
-func (f *fullCluster) writers() int {
-	if f.files > 600_000 && runtime.NumCPU() <= 2*len(f.cluster.Nodes()) {
-		return many / 10
-	}
-	return many
-}
-
-// programs returns a Go client for each of count programs.
-func (f *fullCluster) programs(count int) (clients []*client.Client, closeAll func()) {
-	for range count {
+// programs returns a Go client for each of many programs.
+func (f *fullCluster) programs() (clients []*client.Client, closeAll func()) {
+	for range many {
 		clients = append(clients, f.cluster.Client(client.WithTimeout(patience)))
 	}
 	return clients, func() {
@@ -62,9 +51,9 @@ func retrying(c call) call {
 // largeWriters writes values of 1 MiB from many programs, and then through the other ports at once.
 func (f *fullCluster) largeWriters() {
 	value := make([]byte, store.DefaultMaxValue)
-	clients, closeAll := f.programs(f.writers())
+	clients, closeAll := f.programs()
 	defer closeAll()
-	f.serves("Go clients", len(clients), func(ctx context.Context, i int) (err error) {
+	f.serves("Go clients", many, func(ctx context.Context, i int) (err error) {
 		for k := 0; k < 3 && err == nil; k++ {
 			_, err = clients[i].Set(ctx, largeFile(i+k), value)
 		}
@@ -75,7 +64,7 @@ func (f *fullCluster) largeWriters() {
 		f.web("PUT", "/v1/files"+largeFile(0), value),
 		f.rpc(pb.KV_Put_FullMethodName, &pb.PutRequest{Key: []byte("/0"), Value: value}),
 	}
-	f.serves("gRPC, HTTP and etcd", len(ways)*f.writers(), retrying(func(ctx context.Context, i int) error {
+	f.serves("gRPC, HTTP and etcd", len(ways)*many, retrying(func(ctx context.Context, i int) error {
 		return ways[i%len(ways)](ctx, i/len(ways))
 	}))
 }
@@ -104,7 +93,7 @@ func (f *fullCluster) largeReaders() {
 		_, err := open(stalled, i)
 		f.check(err)
 	}
-	clients, closeAll := f.programs(many)
+	clients, closeAll := f.programs()
 	defer closeAll()
 	ways := []call{
 		func(ctx context.Context, i int) error {
