@@ -192,8 +192,11 @@ func (c *fullCopy) incomplete(in, last info) bool {
 	at := in.position()
 	before := c.from
 	// A copy can also fail between two checks. If it were complete, Redis would have
-	// a new position.
-	failed := o.Link == "down" && last != nil && at == last.position() && in.received() > last.received()
+	// a new position. But the bytes may be the start of a command, from a master that has crashed.
+	// Then Redis still has its offset as a replica, which it forgets before it discards any data.
+	unapplied := o.Link == "down" && last != nil && at == last.position() && in.received() > last.received()
+	crashed := last["master_link_status"] == "up" && in["slave_repl_offset"] == in["master_repl_offset"]
+	failed := unapplied && !crashed
 	switch {
 	case o.Link == "sync" || failed:
 		c.from = at

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"io"
 	"net"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -12,6 +13,21 @@ import (
 	"github.com/doozer-store/doozer/client/failover/replica"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
+
+func TestBytesBeforeALinkFails(t *testing.T) {
+	replica := func(link, offset, received string) info {
+		return info{
+			"role": "slave", "master_link_status": link, "master_repl_offset": "85",
+			"slave_repl_offset": offset, "total_net_repl_input_bytes": received,
+		}
+	}
+	for offset, want := range map[string]bool{"85": false, "1": true} {
+		c := fullCopy{file: filepath.Join(t.TempDir(), "copy")}
+		if got := c.incomplete(replica("down", offset, "9000"), replica("up", "85", "300")); got != want {
+			t.Errorf("with slave_repl_offset %s, incomplete is %t", offset, got)
+		}
+	}
+}
 
 // TestPartialCopy checks that Partial is false after a completed full copy, even if
 // the agent saw only its start, for example because the master exited right
