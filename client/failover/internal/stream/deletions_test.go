@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // parse encodes commands that are separated by commas.
@@ -69,6 +71,7 @@ func TestDeletionBeforeAWriteOfItsKey(t *testing.T) {
 
 // The agent shares its host's memory with Redis.
 func TestMemoryOfSplitDeletions(t *testing.T) {
+	need.NoRace(t, "it has one goroutine, and the detector allocates too")
 	for command, factor := range map[string]uint64{"SET session:%d value": 4, "DEL session:%d": 8} {
 		var stream []byte
 		for i := range 20_000 {
