@@ -117,7 +117,7 @@ func TestLoading(t *testing.T) {
 // TestRestoreGC checks that the garbage collector is on again while a restore writes.
 func TestRestoreGC(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
-	isOn := func() bool { return int64(gcMetric("/gc/gogc:percent")) >= 0 }
+	isOn := func() bool { return int64(gcMetric("/gc/gogc:percent").Uint64()) >= 0 }
 	loaded, done := new(program).tuneRestoreGC("store.backup")
 	defer done()
 	if isOn() {
