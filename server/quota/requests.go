@@ -1,9 +1,6 @@
 package quota
 
-import (
-	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/server/wire"
-)
+import doozerpb "github.com/doozer-store/doozer/proto"
 
 // SmallRequest is the memory in bytes that a call can always have for its requests, so that
 // heartbeats don't suffer from other programs' writes. The number of calls bounds their sum.
@@ -62,28 +59,17 @@ func (h *Hold) Resize(n int) *doozerpb.Error {
 	if growth == 0 {
 		return nil
 	}
+	if growth > SmallRequest && h.share.of.heapIsFull(n) {
+		return noMemory(n) // before decoding makes garbage
+	}
 	h.share.AddUnfinished(growth)
 	if growth > 0 && h.share.requestsExceed(3) {
 		h.share.AddUnfinished(-growth)
 		h.share.Refused()
-		return delayResend(wire.Overloaded("the node has no memory for more large requests at present; nothing was done"), n)
+		return noMemory(n)
 	}
 	h.bytes += growth
 	return nil
-}
-
-// A client that is refused for lack of memory waits a millisecond longer for each resendBytes of
-// its request, up to maxResendDelay milliseconds. Otherwise the repeated requests of a hundred
-// writers would take the processors from the writes that the node has accepted.
-const (
-	resendBytes    = 2 << 10
-	maxResendDelay = 1000
-)
-
-// delayResend adds that delay to the refusal of a request with the given bytes.
-func delayResend(refusal *doozerpb.Error, bytes int) *doozerpb.Error {
-	refusal.RetryMs += uint32(min(bytes/resendBytes, maxResendDelay))
-	return refusal
 }
 
 // Release returns all bytes of h.

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/memory"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/audit"
@@ -38,6 +39,7 @@ var resourceNames = [resources]string{
 type Shares struct {
 	limits     *Limits
 	clock      func() int64
+	heapRoom   func() int64 // memory.Room, except in tests
 	audit      *audit.Recorder
 	byIdentity sync.Map // identity to *Share; has each identity that has called since the start
 	node       *Share   // the sum of all shares, and the share of callers without an identity
@@ -67,7 +69,7 @@ type Share struct {
 
 // NewShares returns Shares of l. clock returns a monotonic time in nanoseconds.
 func NewShares(l *Limits, clock func() int64, r *audit.Recorder) *Shares {
-	s := &Shares{limits: l, clock: clock, audit: r}
+	s := &Shares{limits: l, clock: clock, heapRoom: memory.Room, audit: r}
 	s.node = &Share{
 		of:            s,
 		responses:     newBudget(l.nodeResponseBytes(), nil),
@@ -110,11 +112,22 @@ func (h *Share) Reserve(t Resource, n int) *doozerpb.Error {
 	if h == nil || n == 0 {
 		return nil
 	}
-	e := h.reserve(t, n)
-	if e != nil && t == ProposalBytes {
+	if t == ProposalBytes {
+		return h.reserveWrite(n)
+	}
+	return h.reserve(t, n)
+}
+
+// reserveWrite reserves n bytes of ProposalBytes.
+func (h *Share) reserveWrite(n int) *doozerpb.Error {
+	first := h.of.node.used[ProposalBytes].Load() == 0
+	if !first && n > SmallRequest && h.of.heapIsFull(n) {
+		return noMemory(n)
+	}
+	if e := h.reserve(ProposalBytes, n); e != nil {
 		return delayResend(e, n)
 	}
-	return e
+	return nil
 }
 
 func (h *Share) reserve(t Resource, n int) *doozerpb.Error {

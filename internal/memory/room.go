@@ -1,0 +1,29 @@
+package memory
+
+import "runtime/metrics"
+
+// leastRoom is the room after each collection, so that a process whose data exceeds the limit
+// still makes progress.
+const leastRoom = 16 << 20
+
+// Room returns the bytes that the process may allocate before a collection has to free some.
+// It is negative if the collector has fallen behind. The runtime can't ensure its limit
+// by itself: it stops slowing down allocations when collections take half of the processors.
+//
+// A call takes microseconds.
+func Room() int64 {
+	samples := []metrics.Sample{
+		{Name: "/gc/gomemlimit:bytes"},
+		{Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/gc/heap/live:bytes"},
+	}
+	metrics.Read(samples)
+	bytes := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
+	limit := bytes(0)
+	used := bytes(1) - bytes(2) - bytes(3)
+	sinceCollection := bytes(4) - bytes(5)
+	return max(limit-used, leastRoom-sinceCollection)
+}

@@ -1,0 +1,26 @@
+package memory
+
+import (
+	"runtime"
+	"runtime/debug"
+	"testing"
+)
+
+func TestRoom(t *testing.T) {
+	const mib = 1 << 20
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1024 * mib))
+	runtime.GC()
+	before := Room()
+	data := make([]byte, 100*mib)
+	if taken := before - Room(); before < 900*mib || taken < 99*mib || taken > 101*mib {
+		t.Errorf("100 MiB have taken %d of %d bytes", taken, before)
+	}
+
+	debug.SetMemoryLimit(50 * mib)
+	runtime.GC()
+	if room := Room(); room < leastRoom/2 || room > leastRoom+mib {
+		t.Errorf("%d bytes after a collection above the limit, want about %d", room, leastRoom)
+	}
+	runtime.KeepAlive(data)
+}
