@@ -165,6 +165,9 @@ Clients reconnect by themselves. Watches report the differences. Locks are lost,
 and acquired again. All revs increase, so no rev from after the backup is used
 twice. Nodes and clients reject the remaining nodes of the old cluster.
 
+If you restore three times in quick succession, restart the clients afterwards:
+they may take the last restore for an older one, and reject it.
+
 --to restores an earlier rev or time from the history in the backup; 10m means
 ten minutes ago. A time can also be 14:00, 'yesterday 14:00', a date, or what
 date and git log print. With the directory of 'doozer archive' as FILE, it can
