@@ -236,7 +236,7 @@ var separateSections = []struct {
 	before        string   // a script that brings about what the section describes
 }{
 	{
-		page: "docs/undo.md", heading: "A busy file beside quiet ones",
+		page: "docs/reference/edge-cases.md", heading: "A busy file beside quiet ones",
 		flags: []string{"--history", "100"},
 		before: `doozer set /app/count 0; doozer set /app/limit 20; doozer set /app/limit 500
 			for i in $(seq 200); do doozer set /app/count $i; done`,
@@ -310,6 +310,9 @@ func TestDocumentedLines(t *testing.T) {
 	pages, err := filepath.Glob("../../docs/*.md")
 	if err != nil {
 		t.Fatal(err)
+	}
+	for _, name := range []string{"edge-cases.md", "older-versions.md", "operation.md", "redis.md", "security.md"} {
+		pages = append(pages, "../../docs/reference/"+name)
 	}
 	prompt := regexp.MustCompile(`(?m)^ *[$#] (?:bin/)?(doozer .*)$`)
 	plain := strings.NewReplacer("\\\n", "", "$rev", "7")

@@ -19,7 +19,7 @@ import (
 	"github.com/doozer-store/doozer/server/boot"
 )
 
-// sweepBound is the time in which docs/locks.md lets the cluster end a session with the default TTL.
+// sweepBound is the time in which the manual lets the cluster end a session with the default TTL.
 const sweepBound = 95 * time.Second
 
 // addDeadHolder writes the files of a program that has died with the lock x. It returns the path

@@ -90,11 +90,12 @@ func (c *company) startNginx(addr string) {
 	for i, n := range c.cluster.Nodes() {
 		replace = append(replace, fmt.Sprintf("h%d:8000", i+1), n.WebAddr())
 	}
-	manual, err := os.ReadFile("../../docs/deployment.md")
+	manual, err := os.ReadFile("../../docs/web-team.md")
 	c.check(err)
-	installed := regexp.MustCompile(`conf\.d/\S+`).Find(manual)
+	_, login, _ := strings.Cut(string(manual), "\n## With a company login\n")
+	installed := regexp.MustCompile(`conf\.d/\S+`).FindString(login)
 	c.check(os.Mkdir(c.dir+"/conf.d", 0o700))
-	c.writeFile(string(installed), c.packaged("nginx.conf", replace...))
+	c.writeFile(installed, c.packaged("nginx.conf", replace...))
 	c.writeFile("conf.d/chat.conf", otherConf)
 	c.writeFile("main.conf", nginxMain)
 	c.serve("nginx", "-p", c.dir, "-c", "main.conf")

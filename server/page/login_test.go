@@ -11,7 +11,7 @@ import (
 	"github.com/doozer-store/doozer/server/access"
 )
 
-// TestCompanyLogin uses the page through the login of docs/deployment.md.
+// TestCompanyLogin uses the page through the login of docs/web-team.md.
 func TestCompanyLogin(t *testing.T) {
 	c := startCompany(t, "2s", map[string]string{"ann": "write /app/**", "bob": "read /**", "cat": "read /team/*/**"})
 	for _, part := range []struct {

@@ -49,7 +49,7 @@ func TestDeployment(t *testing.T) {
 	}
 	hosts := startHosts(t, "h1", "h2", "h3", "h4", "app", "mon")
 	s := &site{dist: os.Getenv(distEnv), nodes: hosts[:3], admin: hosts[3], app: hosts[4], monitor: hosts[5]}
-	s.app.write(t, "/home/me/worker.py", between(t, "README.md", "```python\n", "```"))
+	s.app.write(t, "/home/me/worker.py", between(t, "docs/deployment.md", "```python\n", "```"))
 	for _, h := range []*host{s.admin, s.app} {
 		h.run(t, "git config --system user.name Ann; git config --system user.email ann@example.com")
 	}
@@ -79,12 +79,19 @@ func TestDeployment(t *testing.T) {
 	step("archive", s.testArchive)
 }
 
-// followGuide types docs/deployment.md. It tries Ann's access before and after its removal.
+// followGuide types docs/deployment.md, and in its step 6 the company login of docs/web-team.md.
+// It tries Ann's access before and after its removal.
 func (s *site) followGuide(t *testing.T) {
+	const step6 = "\n## 6. Open the web UI\n"
+	start, rest, found := strings.Cut(readFile(t, "../../docs/deployment.md"), step6)
+	if !found {
+		t.Fatalf("docs/deployment.md has no heading %q", step6)
+	}
+	login := between(t, "docs/web-team.md", "\n## With a company login\n", "\n### Limits of the login\n")
 	guide := strings.NewReplacer(
 		"https://s3.example.com", s.startStorage(t),
 		"https://login.example.com", s.prepareLogin(t),
-	).Replace(readFile(t, "../../docs/deployment.md"))
+	).Replace(start + login + rest)
 	before, after, _ := strings.Cut(guide, "\n### Take access away\n")
 	s.follow(t, before)
 	s.checkAccess(t)

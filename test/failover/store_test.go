@@ -31,7 +31,7 @@ func startStore(t *testing.T, n *network, keys bool) *store {
 }
 
 // agentsURI returns the URI for the agents of the group. If the store has keys, the
-// agents get one with only the permissions in docs/redis.md.
+// agents get one with only the permissions in docs/reference/redis.md.
 func (s *store) agentsURI() string {
 	s.t.Helper()
 	if !s.keys {

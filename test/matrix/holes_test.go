@@ -12,7 +12,7 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// holeOutage is the bound that docs/cluster.md states for links that drop large packets.
+// holeOutage is the bound that docs/reference/operation.md states for links that drop large packets.
 const holeOutage = 10 * time.Second
 
 // TestBlackHoles checks that each node with working links to a majority completes large

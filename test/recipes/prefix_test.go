@@ -19,11 +19,10 @@ import (
 
 // visitor sends requests to nginx as a browser on the page does.
 type visitor struct {
-	t        *testing.T
-	client   *http.Client
-	page     *url.URL
-	password string
-	token    string // replaces the password
+	t      *testing.T
+	client *http.Client
+	page   *url.URL
+	token  string // empty before the login
 }
 
 // send sends a request to a URL that is relative to the page.
@@ -40,7 +39,6 @@ func (v *visitor) send(method, ref, body string) *http.Response {
 	req.Host = "ops.example.com"
 	req.Header.Set("Origin", "https://ops.example.com")
 	req.Header.Set("Sec-Fetch-Site", "same-origin")
-	req.SetBasicAuth("ann", v.password)
 	if v.token != "" {
 		req.Header.Set("Authorization", "Bearer "+v.token)
 	}
@@ -63,15 +61,17 @@ func (v *visitor) expect(status int, method, ref, body string) string {
 	return string(text)
 }
 
-// behindNginx runs the recipe, and returns a visitor with the right password.
-func behindNginx(t *testing.T) *visitor {
-	s := newStage(t)
+// behindNginx runs the example with access tokens. It returns a visitor who has not logged in,
+// and a token that may write /app and /large.
+func behindNginx(t *testing.T) (s *stage, v *visitor, token string) {
+	s = newStageFor(t, "web-team.md", cluster.Options{Keys: true, PublicWeb: true})
+	nodes := s.cluster.Nodes()
 	addr := loopback.Addr(t)
-	r := s.open("The web UI and the API behind nginx", "listen 443", "listen "+addr, "passwd -6", "passwd -6 secret")
-	s.run(r.commands[0])
-	v := s.visitNginx(addr)
-	v.password = "secret"
-	return v
+	r := s.open("With access tokens", "listen 443", "listen "+addr,
+		"h1:8000", nodes[0].WebAddr(), "h2:8000", nodes[1].WebAddr(), "h3:8000", nodes[2].WebAddr())
+	s.run("DOOZER_URI=" + s.cluster.KeyFile() + " " + r.commands[0])
+	s.run("doozer access add ann --write '/app/**' --write '/large/**' --token --out token")
+	return s, s.visitNginx(addr), strings.TrimSpace(s.read("token")())
 }
 
 // visitNginx starts nginx with the open recipe, which listens at addr.
@@ -94,7 +94,8 @@ func (s *stage) visitNginx(addr string) *visitor {
 
 func TestBehindNginx(t *testing.T) {
 	need.Tier(t, need.Long)
-	v := behindNginx(t)
+	_, v, token := behindNginx(t)
+	v.token = token
 	files := regexp.MustCompile(`<(?:script|link)[^>]* (?:src|href)="([^"]+)"`).FindAllStringSubmatch(v.expect(200, "GET", "", ""), -1)
 	if len(files) == 0 {
 		t.Error("the page loads no files")
@@ -129,23 +130,16 @@ func TestBehindNginx(t *testing.T) {
 	for _, ref := range []string{"debug/pprof/cmdline", "%64ebug/pprof/", "metrics"} {
 		v.expect(403, "GET", ref, "")
 	}
-	v.password = "guess"
-	v.expect(401, "GET", odd, "")
+	v.token = "guess"
+	v.expect(403, "GET", odd, "")
 }
 
 func TestNginxInFrontOfAllNodes(t *testing.T) {
 	need.Tier(t, need.Long)
-	s := newStageFor(t, "integrations.md", cluster.Options{Keys: true, PublicWeb: true})
-	nodes := s.cluster.Nodes()
-	addr := loopback.Addr(t)
-	r := s.open("nginx in front of all nodes", "listen 443", "listen "+addr,
-		"h1:8000", nodes[0].WebAddr(), "h2:8000", nodes[1].WebAddr(), "h3:8000", nodes[2].WebAddr())
-	s.run("DOOZER_URI=" + s.cluster.KeyFile() + " " + r.commands[0])
-	s.run("doozer access add ann --write '/app/**' --token --out token")
-	v := s.visitNginx(addr)
+	s, v, token := behindNginx(t)
 	v.expect(200, "GET", "", "")
 	v.expect(403, "PUT", "v1/files/app/limit", "10")
-	v.token = strings.TrimSpace(s.read("token")())
+	v.token = token
 	v.expect(200, "PUT", "v1/files/app/limit", "10")
 
 	var status struct{ Name string }

@@ -14,8 +14,8 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
 
-// agentRights are the minimum permissions of an agent's user. docs/redis.md has the
-// same list.
+// agentRights are the minimum permissions of an agent's user.
+// docs/reference/redis.md has the same list.
 const agentRights = "+ping +info +config|get +config|set +replicaof +replconf +psync +sync " +
 	"+client|kill +client|pause +client|unpause +script|kill +function|kill +xread %R~doozer:gate"
 

@@ -8,7 +8,7 @@ import (
 	"github.com/doozer-store/doozer/server/restore"
 )
 
-// The routines of docs/backup.md.
+// The routines of docs/backup.md and docs/restore.md.
 
 func backUp(s *site) {
 	s.doozer("backup store.backup")

@@ -41,7 +41,7 @@ func replaceMachine(s *site) {
 	s.awaitVoters(3)
 }
 
-// repairDisk lets a node rejoin, and clears its report as docs/monitoring.md says.
+// repairDisk lets a node rejoin, and clears its report as docs/reference/operation.md says.
 func repairDisk(s *site) {
 	n := s.newest()
 	s.kill(n)

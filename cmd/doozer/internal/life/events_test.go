@@ -174,7 +174,7 @@ func flipBeforeReboot(w *world, n node) {
 	w.repairedAt = time.Now()
 	w.await("all nodes are ready", w.allReady)
 
-	// docs/cluster.md: "Delete that directory once you have checked the disk."
+	// docs/troubleshooting.md says to delete that directory after a check of the disk.
 	setAside, err := filepath.Glob(filepath.Join(n.Dir(), "damaged-*"))
 	w.must(err)
 	for _, dir := range setAside {

@@ -73,7 +73,7 @@ func (c translation) template(cell string) string {
 }
 
 func TestTranslations(t *testing.T) {
-	manual, err := os.ReadFile("../../../../docs/config.md")
+	manual, err := os.ReadFile("../../../../docs/reference/templates.md")
 	if err != nil {
 		t.Fatal(err)
 	}
