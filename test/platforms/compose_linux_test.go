@@ -70,8 +70,8 @@ func awaitNodes(t *testing.T) {
 
 func testREADME(t *testing.T) {
 	start := time.Now()
-	// podman-compose exits with 0 after a failure. If cp fails, the test shows the output of all.
-	sh(t, sh(t, "grep ^podman README.md")+"\npodman cp doozer-a:/doozer /run/bin/")
+	// podman-compose exits with 0 after a failure. If the README's cp fails, the test shows the output of all.
+	sh(t, sh(t, "grep ^podman README.md")+"\nmv doozer /run/bin/")
 	t.Logf("the first value is set after %v", time.Since(start))
 	expect(t, "doozer get /app/limit", "10")
 	sh(t, "doozer set /app/color teal")

@@ -107,8 +107,8 @@ def test_manual(python: Start, own_node: Doozerd, page: str) -> None:
     assert python("-c", code, DOOZER_URI=own_node.url).wait() == 0
 
 
-def test_readme(python: Start, own_node: Doozerd) -> None:
-    worker = python("-uc", python_code("README.md"), DOOZER_URI=own_node.url)
+def test_worker_of_the_deployment(python: Start, own_node: Doozerd) -> None:
+    worker = python("-uc", python_code("docs/deployment.md"), DOOZER_URI=own_node.url)
     assert [read_line(worker), read_line(worker)] == ["standing by", "limit: 10"]
     doozer.Client(own_node.url).set("/worker/limit", 20)
     eventually(lambda: read_line(worker) == "limit: 20")

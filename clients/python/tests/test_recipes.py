@@ -68,8 +68,8 @@ def test_leader(run: Start, own_node: Doozerd, store: doozer.Client) -> None:
     assert store.leader("worker") is None
 
 
-def test_readme_ends_when_it_loses_the_lead(run: Start, store: doozer.Client) -> None:
-    code = python_code("README.md").replace("\n", "\n    ")
+def test_worker_ends_when_it_loses_the_lead(run: Start, store: doozer.Client) -> None:
+    code = python_code("docs/deployment.md").replace("\n", "\n    ")
     worker = run("-uc", f"try:\n    {code}\nexcept doozer.LockLost: print('lost')")
     eventually(lambda: read_line(worker) == "limit: 10")
     store.delete(session_path(store, "worker"))
