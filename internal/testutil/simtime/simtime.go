@@ -1,6 +1,6 @@
 // Package simtime lets simulated time pass in tests.
 //
-// Tests in real time should not depend on it: under the race detector, the Makefile gives
+// Tests in real time should not depend on it: under the race detector, "make race" gives
 // only one processor to a package whose tests depend on testing/synctest.
 package simtime
 

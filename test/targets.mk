@@ -1,0 +1,304 @@
+# The rarer targets. The Makefile includes this file, and README.md describes each of them.
+
+FOR ?= 60s
+
+.PHONY: setup test-all test-long race canaries fuzz lint fmt-check vuln proto proto-check
+
+setup:
+	@.ci/setup
+
+# Drops the lines that begin with a package of long-only.
+without-long = grep -Ev '^[^ ]*/($(long-only)) '
+
+# Real processes have real deadlines, so the packages whose tests start nodes, Redis or a browser
+# run one at a time. They are recognized by the imports of their tests.
+starters = /(drill|drill/cluster|client/failover/redistest|internal/testutil/programs)
+with-imports = $(GO) list -e -f '{{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}} ' ./... | $(without-long)
+real-time = '/(cmd/doozerd|drill/cluster) | .*$(starters) '
+
+.PHONY: test-simulated test-real
+test-all: setup
+	$(MAKE) test-simulated test-real
+
+test-simulated test-real: export PATH := $(PATH):/usr/bin:/bin
+test-simulated:
+	DOOZER_TEST_TIER=2 $(GO) test -vet=off $(overlap) -timeout 20m $$($(with-imports) | grep -Ev $(real-time) | cut -d' ' -f1)
+	DOOZER_TEST_TIER=2 $(GO) test -C test/etcd -vet=off -timeout 20m ./conformance
+
+test-real:
+	DOOZER_TEST_TIER=2 $(GO) test -vet=off -p 1 -timeout 20m $$($(with-imports) | grep -E $(real-time) | cut -d' ' -f1)
+
+# It takes hours, so a part that fails doesn't keep the others from running.
+.PHONY: under-load long-tier long-etcd long-race
+test-long:
+	@.ci/setup long
+	$(MAKE) -k under-load long-tier test-redis canaries long-etcd long-race fuzz
+
+under-load:
+	.ci/under-load 10
+
+long-tier:
+	DOOZER_TEST_TIER=3 $(GO) test -count=1 -p 1 -timeout 4h $$($(GO) list ./... | grep -v /test/canary$$)
+
+long-etcd:
+	DOOZER_TEST_TIER=3 $(GO) test -C test/etcd -count=1 -p 1 -timeout 2h ./...
+
+# test/failover/install provides these servers. Life takes hours, so it runs only with the usual one.
+REDIS ?= redis-8.8 valkey-9.1
+redis-tests = $(with-imports) | grep '/failover/redistest ' | cut -d' ' -f1 | grep -v /life$$
+
+.PHONY: test-redis
+test-redis: export DOOZER_TEST_TIER = 3
+test-redis:
+	@test/failover/install
+	@status=0; for server in $(REDIS); do ( \
+		bin=$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/doozer-test/redis/$$server/bin; \
+		"$$bin/redis-server" --version || exit; \
+		PATH=$$bin:$$PATH; \
+		$(GO) test -count=1 -p 1 -timeout 2h $$($(redis-tests)) && \
+		$(GO) test -count=1 ./cmd/doozer/internal/chores -run Redis -percent 10 \
+	) || status=1; done; exit $$status
+
+# The packages that share memory between goroutines. Tests that gain nothing from the
+# race detector skip themselves: see need.NoRace.
+concurrent = ./client/... ./consensus/... ./server/... ./internal/... ./cmd/...
+
+# Prints a line for each of them that has tests: the package, and what its tests depend on.
+test-programs = $(GO) list -test -f '{{.ImportPath}} {{join .Deps " "}} ' $(concurrent) | sed -n 's/^\([^ ]*\)\.test /\1 /p' | $(without-long)
+
+# By default, each process with the race detector sleeps for a second before it exits.
+race long-race prebuild: export CGO_ENABLED = 1
+race long-race: export GORACE ?= atexit_sleep_ms=0
+
+# In Go 1.26, all timers of a synctest bubble share one context of the race detector, which
+# crashes if two of them run at once: https://go.dev/issue/78156. So packages whose tests use
+# simulated time get one processor. The detector reports accesses that nothing orders, even if
+# they don't overlap, but it then sees fewer interleavings. long-race gives them two.
+simulating = $(test-programs) | grep ' testing/synctest ' | cut -d' ' -f1
+race:
+	$(GO) test -race -timeout 20m -cpu 1 $$($(simulating))
+	$(GO) test -race -timeout 20m $$($(test-programs) | grep -v ' testing/synctest ' | cut -d' ' -f1)
+	$(GO) test -C test/etcd -race -timeout 20m -cpu 1 .
+
+long-race:
+	.ci/race-long $$($(simulating)) ./doozertest ./test/matrix
+	cd test/etcd && ../../.ci/race-long .
+
+# Fills the build cache for race.
+.PHONY: prebuild
+prebuild:
+	$(GO) list -race -test -export $$($(test-programs) | cut -d' ' -f1) >/dev/null
+	$(GO) list -C test/etcd -race -test -export . >/dev/null
+
+canaries:
+	DOOZER_TEST_TIER=3 $(GO) test -count=1 -v -timeout 4h ./test/canary
+
+# Compatibility with releases: test/release, and TestReleased of both programs.
+.PHONY: release-check release-snapshot
+released = DOOZER_TEST_TIER=3 $(GO) test -count=1 -timeout 40m -run
+release-check: js-tools
+	$(released) '^TestReleased$$' ./cmd/doozerd ./cmd/doozer
+	$(released) . ./test/release
+
+REV ?= $(shell git rev-parse --short HEAD)
+release-snapshot: js-tools
+	@git rev-parse --quiet --verify "$(REV)^{commit}" >/dev/null || { echo "REV=$(REV) is not a git revision" >&2; exit 1; }
+	mkdir -p "test/release/testdata/$(REV)"
+	DOOZER_RELEASE="$(REV)" $(released) '^TestReleased$$' ./cmd/doozerd ./cmd/doozer
+	DOOZER_RELEASE="$(REV)" $(released) . ./test/release
+
+SEEDS ?= 1000
+SEED  ?= $(shell date +%s)000
+PROCS ?= 1
+
+.PHONY: sim
+sim:
+	@tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && $(GO) test -c -o "$$tmp/sim" ./test/sim && \
+	each=$$(( ($(SEEDS) + $(PROCS) - 1) / $(PROCS) )) && cd test/sim && \
+	for i in $$(seq 0 $$(($(PROCS) - 1))); do \
+		{ GOGC=400 GOMAXPROCS=1 "$$tmp/sim" -test.run '^TestSeeds$$' -test.v -test.timeout 0 -seeds $$each \
+			-seed $$(($(SEED) + i * each)) $(if $(DAMAGE),-damage) > "$$tmp/out$$i" 2>&1 || touch "$$tmp/failed"; } & \
+	done && wait && cat "$$tmp"/out* && test ! -e "$$tmp/failed"
+
+# Runs drills for FOR on a cluster of each of these sizes, concurrently. OUT
+# receives a report for each.
+NODES ?= 3 5
+OUT   ?=
+.PHONY: campaign
+campaign: build
+	@out="$(OUT)"; out=$${out:-$$(mktemp -d)}; i=0; for n in $(NODES); do i=$$((i + 1)); \
+		( set -o pipefail; bin/doozer firedrill --for $(FOR) --nodes $$n --out "$$out/$$i-$$n-nodes" 2>&1 | sed -u "s/^/$$n nodes: /" ) & pids="$$pids $$!"; \
+	done; status=0; for p in $$pids; do wait $$p || status=1; done; exit $$status
+
+# See cmd/doozer/internal/life. Simulated time passes soonest on one processor.
+DAYS ?= 14
+life = DOOZER_TEST_TIER=3 $(GO) test -count=1 -v -timeout 0 ./cmd/doozer/internal/life \
+	-seed $(SEED) -nodes $(firstword $(NODES)) -out "$(abspath $(or $(OUT),life-results))"
+.PHONY: life life-real
+life:
+	GOGC=400 $(life) -cpu 1 -run '^TestLife$$' -days $(DAYS)
+
+life-real: FOR = 2h
+life-real:
+	$(life) -run '^TestRealLife$$' -for $(FOR)
+
+# See cmd/doozer/internal/chores. long-tier runs the same tests.
+PERCENT ?= 100
+.PHONY: chores
+chores:
+	GOGC=400 DOOZER_TEST_TIER=3 $(GO) test -count=1 -v -cpu 1 -timeout 2h ./cmd/doozer/internal/chores \
+		-run 'Chores$$' -percent $(PERCENT) -only "$(value ONLY)"
+
+# Measures Redis failover by doozer's agents and by Redis Sentinel, with TRIALS of
+# each fault. PAR rigs run concurrently, and each uses a quarter of a processor. OUT
+# is as above. SYSTEMS and CASES select what runs.
+TRIALS  ?= 30
+PAR     ?= 1
+SYSTEMS ?= doozer,doozer=redisdial,sentinel=1s,sentinel=5s
+CASES   ?=
+.PHONY: failover failover-gate failover-clients
+failover:
+	$(GO) run ./test/failover/cmd/failover -trials $(TRIALS) -par $(PAR) -systems "$(SYSTEMS)" -cases "$(CASES)" -out "$(OUT)"
+
+# Measures the cost of a master's gate: redis-benchmark SET with and without agents
+# in turn, for ROUNDS rounds of FOR_GATE each.
+ROUNDS   ?= 10
+FOR_GATE ?= 5s
+failover-gate:
+	$(GO) run ./test/failover/cmd/failover gate -rounds $(ROUNDS) -for $(FOR_GATE)
+
+# Measures the longest time without an acknowledged write for clients that support
+# only Redis Sentinel, with TRIALS of each fault. It installs them in CLIENTS with
+# npm; redis-py comes from apt.
+CLIENTS ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/doozer-test/failover-clients
+failover-clients:
+	test/failover/clients/install "$(CLIENTS)"
+	$(GO) run ./test/failover/cmd/failover clients -trials $(TRIALS) -dir "$(CLIENTS)"
+
+fuzz:
+	.ci/fuzz $(FOR)
+
+# One harness for all systems. It is a separate module.
+BENCHED ?= doozer,doozer-unary,etcd
+ROUNDS        ?= 5
+BENCH          = cd test/bench && $(GO) run . -out "$(abspath $(or $(OUT),bench-results))"
+
+.PHONY: bench bench-table bench-faults bench-quick bench-growth bench-growth-quick bench-scale bench-go
+bench:
+	$(BENCH) -work all -systems "$(BENCHED)" -rounds $(ROUNDS)
+
+# ROWS is a regexp for the names of rows, REVS a list of git revisions, and FLAGS has
+# other flags of 'go run . table'.
+bench-table:
+	cd test/bench && $(GO) run . table -out "$(abspath $(or $(OUT),bench-results))" -rows '$(value ROWS)' -revs "$(REVS)" \
+		$(if $(DOCS),-docs "$(abspath $(DOCS))") $(FLAGS)
+
+bench-faults:
+	cd test/bench && $(GO) run . faults $(if $(DOCS),-docs "$(abspath $(DOCS))") $(FLAGS)
+
+bench-quick:
+	$(BENCH) -whole -work set,get,localget,fanout,kill -callers 1:1,64:16,1000:100 -watchers 1000 -keys 20000 \
+		-systems doozer,etcd -rounds 2 -for 1500ms -warm 500ms
+
+bench-growth:
+	$(BENCH) -work growth -systems doozer -rounds $(ROUNDS)
+
+bench-growth-quick:
+	$(BENCH) -work growth -quick -systems doozer -rounds 1 -for 1s -warm 300ms -keys 10000
+
+bench-scale:
+	$(BENCH) -work scale -systems doozer -rounds 1
+
+bench-go:
+	$(GO) test -run '^$$' -bench . -benchmem $$($(GO) list ./... | grep -v /test/)
+
+lint: go-lint shell-lint python-lint js-lint examples-lint
+
+# The parts of the client that need Unix: the archiver, the Redis agent and their test helpers.
+unix-only = /client/(archive|failover/(agents?|replica|internal/.*|.*test))$$
+
+# Nothing here runs on other systems, so check that the code and the tests compile there.
+# A check of the types shows that, without compiling all dependencies once more for each system.
+.PHONY: cross-check
+cross-check:
+	@tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && $(GO) build -C .ci/tools -o "$$tmp" ./typecheck && \
+	export CGO_ENABLED=0 && GOOS=darwin GOARCH=arm64 "$$tmp/typecheck" -test ./... && \
+	GOOS=windows "$$tmp/typecheck" $$($(GO) list ./client/... | grep -Ev '$(unix-only)')
+
+# test/bench, test/etcd and test/login are separate modules, so ./... doesn't include them.
+.PHONY: bench-check etcd-check login-check
+etcd-check:
+	cd test/etcd && $(GO) vet ./... && $(STATICCHECK) ./...
+
+login-check:
+	cd test/login && $(GO) vet ./... && $(STATICCHECK) ./...
+
+bench-check:
+	cd test/bench && $(GO) vet ./... && $(STATICCHECK) ./... && $(GO) test ./...
+
+# The JavaScript tools have their own package.json, so that users never install them.
+js-bin   = .ci/js/node_modules/.bin
+prettier = $(js-bin)/prettier --log-level warn --ignore-path .gitignore \
+	'**/*.{js,cjs,ts,cts,css}' '{.,.ci/js}/package.json' '{clients/js,server/page}/tsconfig.json' '!**/testdata/**' '!clients/js/doozer.{js,cjs}'
+.PHONY: js js-lint js-tools
+js: js-tools
+	@$(prettier) --write
+	node clients/js/bundle.js
+
+js-lint: js-tools
+	@$(prettier) --check
+	$(js-bin)/eslint --config .ci/js/eslint.config.js --max-warnings 0 .
+	$(js-bin)/tsc --project clients/js
+	$(js-bin)/tsc --project server/page
+	node clients/js/bundle.js --check
+
+js-tools: .ci/js/node_modules/.package-lock.json
+.ci/js/node_modules/.package-lock.json: .ci/js/package-lock.json
+	cd .ci/js && npm ci --ignore-scripts --no-audit --no-fund
+
+# The Python tools are Debian's packages, which only the system's interpreter finds.
+export PYTHON ?= /usr/bin/python3
+python-sources = . ../../examples ../../test/clients/python ../../cmd/doozer/internal/life/programs
+# These tests need no types.
+python-tests = ../../server/testdata ../../test/failover
+.PHONY: python-lint
+python-lint:
+	cd clients/python && $(PYTHON) -m black --quiet --check --diff $(python-sources) $(python-tests)
+	cd clients/python && $(PYTHON) -m flake8 $(python-sources) $(python-tests)
+	cd clients/python && $(PYTHON) -m mypy $(python-sources)
+
+# A shell script is a file whose first line names sh or bash.
+.PHONY: shell-lint
+shell-lint:
+	shellcheck $$(git grep -InE '^#!.*[/ ](ba)?sh( |$$)' | awk -F: '$$2 == 1 { print $$1 }')
+
+# These tools check the format too. Checkstyle's warnings don't change its exit status.
+.PHONY: examples-lint
+examples-lint:
+	phpcs -q --standard=PSR12 examples/php
+	rubocop --cache false --format quiet examples/ruby
+	out=$$(checkstyle -c /google_checks.xml examples/java 2>&1) && ! echo "$$out" | grep -q WARN || { echo "$$out"; exit 1; }
+
+fmt-check:
+	@files=$$(git ls-files '*.go'); test -n "$$files" || { echo "git lists no Go files" >&2; exit 1; }; \
+	bad=$$(gofmt -l $$files); test -z "$$bad" || { echo "gofmt: $$bad" >&2; exit 1; }
+
+vuln:
+	.ci/vuln
+
+proto:
+	proto/generate.sh
+
+proto-check:
+	@tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && proto/generate.sh "$$tmp" && \
+	for f in $$(cd "$$tmp" && find . -name '*.pb.go'); do \
+		cmp "$$f" "$$tmp/$$f" || { echo "$$f is out of date: run make proto" >&2; exit 1; }; done
+
+.PHONY: version dist-check
+version:
+	packaging/version copy
+	node clients/js/bundle.js
+
+# ROOT is a Debian system to install into. By default a new one is created.
+dist-check:
+	packaging/check $(ROOT)
