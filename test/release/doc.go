@@ -11,7 +11,7 @@
 //   - The Go, Python and JavaScript APIs, protocol fields, flags, command output, exit
 //     statuses, HTTP routes and metrics of the release still exist.
 //
-// Additions are always allowed.
+// Additions are allowed, but new-exports.txt must name those to the Go API.
 //
 // Flags lists the flags of a program, and Keep compares such a list with each
 // release. If DOOZER_RELEASE is set, the tests record their lists instead of

@@ -1,18 +1,23 @@
 // Apicheck checks that programs written for one version of doozer compile with another.
 //
-//	apicheck OLD NEW PATTERN...
+//	apicheck [-new LIST] OLD NEW PATTERN...
 //
 // OLD and NEW are the directories of the two versions. The patterns select packages of OLD.
 // Apicheck prints each incompatible change, and exits with status 1 if there is one.
+//
+// With -new, it also fails unless the file LIST names exactly the exports that only NEW has.
+// Each line of LIST has a package, some of its names, and the reason for them:
+//
+//	client Client.Rights Rights  # programs need to know what they may write
 package main
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"go/types"
 	"log"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -25,15 +30,17 @@ const module = "github.com/doozer-store/doozer/"
 
 func main() {
 	log.SetFlags(0)
-	if len(os.Args) < 4 {
-		log.Fatal("usage: apicheck OLD NEW PATTERN...")
+	list := flag.String("new", "", "`file` that must name the new exports")
+	flag.Parse()
+	if flag.NArg() < 3 {
+		log.Fatal("usage: apicheck [-new LIST] OLD NEW PATTERN...")
 	}
-	if err := check(os.Args[1], os.Args[2], os.Args[3:]); err != nil {
+	if err := check(flag.Arg(0), flag.Arg(1), *list, flag.Args()[2:]); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func check(oldDir, newDir string, patterns []string) error {
+func check(oldDir, newDir, list string, patterns []string) error {
 	old, err := load(oldDir, patterns...)
 	if err != nil {
 		return fmt.Errorf("load %s: %w", oldDir, err)
@@ -53,6 +60,9 @@ func check(oldDir, newDir string, patterns []string) error {
 				breaks = append(breaks, fmt.Errorf("package %s: %s", path, change.Message))
 			}
 		}
+	}
+	if list != "" {
+		breaks = append(breaks, checkNew(old, now, list))
 	}
 	return errors.Join(breaks...)
 }
