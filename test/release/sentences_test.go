@@ -1,0 +1,70 @@
+package release
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/doozer-store/doozer/server/access"
+)
+
+// parsedSentences are the texts that one doozer program writes and another one parses. Released
+// programs run beside today's, so these words must never change. Add none: use a typed field.
+var parsedSentences = []struct {
+	reader string
+	words  string
+	// files has the number of string literals with these words in each file.
+	files map[string]int
+}{
+	{"doozer undo of 0.3.0", "; it may: ", map[string]int{"server/access/permit.go": 1}},
+	{"doozer cluster ready", "the link from %s to %s at ", map[string]int{
+		"server/internal/membership/links.go": 1,
+		"internal/readiness/view.go":          1,
+	}},
+	{"a Redis agent that gets a command", `"the switch to `, map[string]int{"client/failover/running.go": 6}},
+	{"the metrics of a Redis agent", "failsafe has no effect", map[string]int{
+		"client/failover/internal/promise/received.go": 1,
+		"client/failover/internal/promise/secret.go":   1,
+		"client/failover/web/metrics.go":               1,
+	}},
+	{"a removed node", `"was removed from its cluster"`, map[string]int{"server/datadir/past.go": 1}},
+}
+
+func TestParsedSentences(t *testing.T) {
+	for _, s := range parsedSentences {
+		for file, want := range s.files {
+			if got := countLiterals(t, file, s.words); got != want {
+				t.Errorf("%s has %q in %d strings, want %d: %s parses these words", file, s.words, got, want, s.reader)
+			}
+		}
+	}
+
+	// The first sentence continues with the rights.
+	rule, err := access.Parse("web", "read /a\nread /b\nread /c\nread /d\nread /e\nread /f\nwrite /a\nwrite /b/**\nexcept /b/secret\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = "read /a /b /c /d /e and 1 more, write /a /b/**, except /b/secret"
+	if got := rule.Rights(); got != want {
+		t.Errorf("the rights in a denial are %q, but doozer undo of 0.3.0 expects %q", got, want)
+	}
+}
+
+// countLiterals returns the number of literals in a Go file that contain words. A literal
+// includes its quotes.
+func countLiterals(t *testing.T, file, words string) (count int) {
+	t.Helper()
+	parsed, err := parser.ParseFile(token.NewFileSet(), filepath.Join(root(), file), nil, parser.SkipObjectResolution)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for node := range ast.Preorder(parsed) {
+		if literal, ok := node.(*ast.BasicLit); ok && strings.Contains(literal.Value, words) {
+			count++
+		}
+	}
+	return count
+}
