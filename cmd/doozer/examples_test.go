@@ -47,7 +47,7 @@ type helpLine struct {
 var testedElsewhere = []string{"access", "lock", "locks", "elect", "run", "ring", "redis", "firedrill", "backup", "archive", "cluster"}
 
 // TestRealHelp runs the help examples of all verbs that are not in testedElsewhere,
-// in a shell and against a real node. It fails if helpLines lacks an example.
+// in a shell and against a real node.
 func TestRealHelp(t *testing.T) {
 	t.Parallel()
 	need.Program(t, "jq")
@@ -56,10 +56,17 @@ func TestRealHelp(t *testing.T) {
 	sh.must("doozer set /a x; doozer set /lock/backup me; doozer set /app/config limit=10")
 	fillTo(t, c, 119)
 	sh.must("doozer set /app/config limit=20") // at rev 120
+	for _, e := range helpLines {
+		sh.try(e)
+	}
+}
+
+// TestHelpExamplesHaveRows checks that helpLines has exactly the examples that TestRealHelp
+// must run, and that the other examples have valid flags and arguments.
+func TestHelpExamplesHaveRows(t *testing.T) {
 	tried := map[string]bool{}
 	for _, e := range helpLines {
 		tried[e.line] = true
-		sh.try(e)
 	}
 	printed := map[string]bool{}
 	var visit func(cmd *cobra.Command)
