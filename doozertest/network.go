@@ -21,8 +21,8 @@ type wires struct {
 }
 
 func inMemory() wires {
-	n := new(memnet.Net)
-	return wires{n.Free, func(addr string) (net.Listener, error) { return n.ListenAt(addr), nil }, n.Dial}
+	n := memnet.Ports{Net: new(memnet.Net)}
+	return wires{n.Free, n.Listen, n.Dial}
 }
 
 func overTCP(t testing.TB) wires {

@@ -56,6 +56,12 @@ func (n *Net) ListenAt(addr string) net.Listener {
 	return l
 }
 
+// Ports is a Net with the methods of boot.Network, for nodes.
+type Ports struct{ *Net }
+
+// Listen is like ListenAt. It never returns an error.
+func (p Ports) Listen(addr string) (net.Listener, error) { return p.ListenAt(addr), nil }
+
 // Dial connects to addr. Like the kernel, it does not wait for Accept, and fails with
 // ECONNREFUSED if nothing listens.
 func (n *Net) Dial(ctx context.Context, addr string) (net.Conn, error) {

@@ -85,15 +85,11 @@ func (c *testCluster) addr() string {
 	return c.net.Free()
 }
 
-type inMemory struct{ *memnet.Net }
-
-func (m inMemory) Listen(addr string) (net.Listener, error) { return m.ListenAt(addr), nil }
-
 func (c *testCluster) network() Network {
 	if c.net == nil {
 		return nil
 	}
-	return inMemory{c.net}
+	return memnet.Ports{Net: c.net}
 }
 
 // config returns the configuration of a first member, with a new client address. The

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"net"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
@@ -46,10 +45,6 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-type inMemory struct{ *memnet.Net }
-
-func (m inMemory) Listen(addr string) (net.Listener, error) { return m.ListenAt(addr), nil }
-
 // withMember calls f, in simulated time, with node a of the founded cluster of a, b and
 // c. The node is not started, and its state is empty. So only the test changes it.
 func withMember(t *testing.T, f func(*testing.T, *Member)) {
@@ -59,7 +54,7 @@ func withMember(t *testing.T, f func(*testing.T, *Member)) {
 		cfg.DataDir = t.TempDir()
 		cfg.Cluster = "a=127.9.9.1:8056,b=127.9.9.2:8056,c=127.9.9.3:8056"
 		cfg.Addrs = &address.Own{Advertise: "127.9.9.1:8046", PeerAdvertise: "127.9.9.1:8056"}
-		cfg.Network.Custom = inMemory{new(memnet.Net)}
+		cfg.Network.Custom = memnet.Ports{Net: new(memnet.Net)}
 		cfg.Clock = time.Now
 		cfg.SwapAfter = time.Second
 		cfg.Fail = func(err error) { t.Errorf("the node fails: %v", err) }

@@ -12,14 +12,9 @@ import (
 	"github.com/doozer-store/doozer/internal/memnet"
 )
 
-// network is a boot.Network in memory.
-type network struct{ *memnet.Net }
-
-func (n network) Listen(addr string) (net.Listener, error) { return n.ListenAt(addr), nil }
-
 // meter counts the traffic of the clients that connect through it.
 type meter struct {
-	network  network
+	network  memnet.Ports
 	bytes    atomic.Int64 // in both directions
 	requests atomic.Int64 // gRPC messages to nodes
 }

@@ -37,7 +37,7 @@ import (
 // goroutine. The operator's files are in the working directory.
 type site struct {
 	t       *testing.T
-	network network
+	network memnet.Ports
 	clients *meter
 	web     *http.Client
 	logFile *os.File
@@ -66,7 +66,7 @@ const (
 // newSite follows docs/deployment.md.
 func newSite(t *testing.T, realTime bool) *site {
 	t.Chdir(t.TempDir())
-	s := &site{t: t, network: network{new(memnet.Net)}, realTime: realTime, doing: "the first day"}
+	s := &site{t: t, network: memnet.Ports{Net: new(memnet.Net)}, realTime: realTime, doing: "the first day"}
 	s.clients = &meter{network: s.network}
 	s.web = &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true, DisableCompression: true,

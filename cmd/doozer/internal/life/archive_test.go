@@ -3,7 +3,6 @@ package life
 import (
 	"crypto/sha256"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -103,7 +102,7 @@ func (w *world) checkRestore(m moment, o restore.Options) {
 		w.t.Errorf("the restore of rev %d at %v ends with rev %d at %v", m.rev, m.time, restored.Rev, restored.Time)
 	}
 
-	wires := memoryNetwork{new(memnet.Net)}
+	wires := memnet.Ports{Net: new(memnet.Net)}
 	n, err := boot.Start(boot.Config{
 		Name: restored.Name, DataDir: o.DataDir, Insecure: true,
 		Network: wires, Listen: wires.Free(), Web: "false",
@@ -120,8 +119,3 @@ func (w *world) checkRestore(m moment, o restore.Options) {
 		w.t.Errorf("the restore of rev %d has other files than the cluster had", m.rev)
 	}
 }
-
-// memoryNetwork is a boot.Network in memory.
-type memoryNetwork struct{ *memnet.Net }
-
-func (m memoryNetwork) Listen(addr string) (net.Listener, error) { return m.ListenAt(addr), nil }

@@ -125,7 +125,7 @@ func TestDatesOfCertificates(t *testing.T) {
 
 // tryStart returns the error of starting a node on a separate network.
 func tryStart(t *testing.T, cfg boot.Config) error {
-	cfg.Network = memoryNetwork{new(memnet.Net)}
+	cfg.Network = memnet.Ports{Net: new(memnet.Net)}
 	n, err := boot.Start(cfg)
 	if err == nil {
 		n.Stop(t.Context())
