@@ -180,13 +180,10 @@ func testStaysSecured(t *testing.T) {
 // testUpgrade founds a cluster with the image of oldRelease.
 func testUpgrade(t *testing.T) {
 	testRemove(t)
-	sh(t, `podman tag localhost/doozer localhost/new
-		mkdir /run/old
+	sh(t, `mkdir /run/old
 		tar -C /run/old -xf $`+sourcesEnv+`/old.tar
 		make -C /run/old image`)
-	// Its doozerd init lacks --if-missing.
-	sh(t, "echo 'services: {keys: {image: localhost/new}}' >/run/old.yaml")
-	sh(t, podmanCompose+"-f /run/old.yaml up -d")
+	sh(t, podmanCompose+"up -d")
 	await(t, "doozer set /app/color teal", "")
 	awaitNodes(t)
 	const (
