@@ -15,10 +15,8 @@ import (
 	"github.com/doozer-store/doozer/internal/sleep"
 )
 
-const (
-	// readyPause is the time between two checks of cluster ready --wait.
-	readyPause = 500 * time.Millisecond
-)
+// readyPause is the time between two checks of cluster ready --wait.
+const readyPause = 500 * time.Millisecond
 
 // readyJSON is the output of cluster ready -o json.
 type readyJSON struct {

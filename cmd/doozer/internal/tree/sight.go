@@ -12,7 +12,6 @@ import (
 // Sight describes the files that the caller can search for a rev. Nodes don't reveal whether a rev
 // has other changes. But a caller can read each file that it may write, so it sees its own revs whole.
 type Sight struct {
-	Identity string
 	// Globs match the files that undo searches. Dirs are the directories that the caller may read.
 	Globs, Dirs []string
 	Limited     bool // the caller may not read all files
@@ -23,15 +22,11 @@ type Sight struct {
 
 // SightOf asks a node for the rights of the caller.
 func SightOf(ctx context.Context, db *client.Client) (*Sight, error) {
-	self, err := db.Self(ctx)
-	if err != nil {
-		return nil, err
-	}
 	rights, err := db.Rights(ctx)
 	if err != nil {
 		return nil, err
 	}
-	s := &Sight{Identity: self.Identity, Globs: []string{"/**"}, Dirs: []string{"/"}}
+	s := &Sight{Globs: []string{"/**"}, Dirs: []string{"/"}}
 	if rights == nil {
 		return s, s.probe(ctx, db)
 	}
