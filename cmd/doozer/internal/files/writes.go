@@ -85,11 +85,10 @@ func (c *command) withTree(ctx context.Context, fn func(ctx context.Context, db 
 func undoFlagsFor(ctx context.Context, db *client.Client, dirs ...string) (tree.UndoFlags, error) {
 	live := false
 	for _, dir := range dirs {
-		kind := kindIn(dir)
-		if isFinal(kind) {
+		if tree.IsFinal(dir) {
 			return tree.UndoFlags{}, nil // --only would include it too
 		}
-		live = live || kind != livestate.None
+		live = live || kindIn(dir) != livestate.None
 	}
 	flags, err := tree.UndoFlagsFor(ctx, db, dirs...)
 	flags.Live = live

@@ -24,19 +24,16 @@ const (
 // Done counts the changes that were made, even if a later one failed.
 type Done struct {
 	Files int
-	Rev   int64 // of the last transaction
-	// Revs has the revs of all transactions.
-	Revs Revs
+	Revs  Revs // of all transactions
 	// Failed is the number of files in the transaction that has failed, if it is known.
 	Failed int
-	// History estimates the bytes that the changes take in the history. Only Remove sets it.
-	History int64
+	// Removed is set only by Remove.
+	Removed
 }
 
-// add counts a transaction.
-func (d *Done) add(files int, rev int64) {
+// Add counts a transaction.
+func (d *Done) Add(files int, rev int64) {
 	d.Files += files
-	d.Rev = rev
 	d.Revs = append(d.Revs, rev)
 }
 
@@ -116,7 +113,7 @@ func (add changes) inBatches(ctx context.Context, db *client.Client, message str
 		if err != nil {
 			return Done{}, err
 		}
-		return Done{Files: b.done.Files, Rev: rev, Revs: Revs{rev}}, nil
+		return Done{Files: b.done.Files, Revs: Revs{rev}}, nil
 	}
 	if err := c.checkRoom(); err != nil {
 		return Done{}, err
@@ -201,7 +198,7 @@ func (b *batch) flush(ctx context.Context) error {
 		b.done.Failed = b.steps
 		return err
 	}
-	b.done.add(b.steps, rev)
+	b.done.Add(b.steps, rev)
 	b.txn.If = nil
 	b.txn.Do = nil
 	b.steps = 0
@@ -249,9 +246,9 @@ func (d Done) Stopped(err error, done, finish string) error {
 	case d.Files == 0:
 		reason += fmt.Sprintf("; perhaps up to %d %s", max(d.Failed, maxChanges), done)
 	case unknown:
-		reason += fmt.Sprintf("; %d %s, up to rev %d, and perhaps up to %d more", d.Files, done, d.Rev, max(d.Failed, maxChanges))
+		reason += fmt.Sprintf("; %d %s, up to rev %d, and perhaps up to %d more", d.Files, done, slices.Max(d.Revs), max(d.Failed, maxChanges))
 	default:
-		reason += fmt.Sprintf("; %d %s, up to rev %d", d.Files, done, d.Rev)
+		reason += fmt.Sprintf("; %d %s, up to rev %d", d.Files, done, slices.Max(d.Revs))
 	}
 	return cli.Exit(cli.StatusError, fmt.Errorf("%s; %s for the rest", reason, finish))
 }

@@ -44,7 +44,7 @@ func TestBatchesFillTheHistory(t *testing.T) {
 		changes func(db *client.Client, old, now int64) changes
 		d, e    string // the expected values, or "" for no files
 	}{
-		{"remove", func(db *client.Client, _, now int64) changes { return removal(db, Side{"/d", now}, "", new(int64)) }, "", "other"},
+		{"remove", func(db *client.Client, _, now int64) changes { return removal(db, Side{"/d", now}, "", new(Removed)) }, "", "other"},
 		{"move", func(db *client.Client, _, now int64) changes { return move(db, Side{"/d", now}, "/e") }, "", "new"},
 		{"copy", func(db *client.Client, _, now int64) changes { return copying(db, Side{"/d", now}, Side{"/e", now}) }, "new", "new"},
 		{"restore", func(db *client.Client, old, now int64) changes { return copying(db, Side{"/d", old}, Side{"/d", now}) }, "old", "other"},

@@ -146,7 +146,7 @@ func (l *Loader) Flush(ctx context.Context) error {
 			return err
 		}
 		if rev != 0 {
-			l.Done.add(len(t.Do), rev)
+			l.Done.Add(len(t.Do), rev)
 		}
 		l.Same, l.Kept = l.Same+same, l.Kept+kept
 		l.files, l.bytes = l.files[:0], 0

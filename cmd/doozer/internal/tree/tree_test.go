@@ -61,7 +61,7 @@ func TestRemove(t *testing.T) {
 			t.Errorf("with a changed file: %v, done %+v, %d files remain", err, b.done, remaining)
 		}
 		done, err := Remove(ctx, db, "/d", "")
-		if err != nil || done.Files != 172 || done.Rev != 314 {
+		if err != nil || done.Files != 172 || !slices.Equal(done.Revs, Revs{314}) {
 			t.Errorf("second run: %+v, %v", done, err)
 		}
 		if remaining := paths(t, db, "/d**"); !slices.Equal(remaining, []string{"/dd"}) {
@@ -137,7 +137,7 @@ func TestCopy(t *testing.T) {
 			if err != nil || done.Files != writes || !maps.Equal(values(t, db, "/b"), b) || !maps.Equal(values(t, db, "/a"), a) {
 				t.Errorf("seed %d: %+v, %v, want %d writes", seed, done, err, writes)
 			}
-			done, err = Copy(t.Context(), db, Side{"/a", 210}, Side{"/b", done.Rev}, "")
+			done, err = Copy(t.Context(), db, Side{"/a", 210}, Side{"/b", 210 + int64(len(done.Revs))}, "")
 			if err != nil || done.Files != 0 {
 				t.Errorf("seed %d, a second run: %+v, %v", seed, done, err)
 			}
