@@ -59,7 +59,8 @@ type Limits struct {
 	// pending writes in consensus. A leader holds several copies of them, and also those that
 	// other nodes forward. The first 768 bytes of a write don't count, so that large writes can't
 	// keep out heartbeats. In a cluster with keys, one identity can use at most half of Proposals,
-	// ProposalBytes, RevWaiters and Watchers. Further requests fail with OVERLOADED.
+	// ProposalBytes, RevWaiters and Watchers. Further requests fail with OVERLOADED. So do
+	// large writes for whose copies the heap has no room.
 	Proposals     int
 	ProposalBytes int
 	// ProposalSteps bounds the cost of the pending writes (2^19 steps, which take about a

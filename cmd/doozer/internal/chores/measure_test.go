@@ -110,8 +110,8 @@ func (s *site) measureStore(f figures) {
 
 var historyBytes = regexp.MustCompile(`(?m)^doozer_history_bytes (.*)`)
 
-// A node remembers its last starts, and each node that it has met: see docs/sizing.md.
-// These bytes don't count.
+// A node remembers its last starts, and each node that it has met. A former member leaves
+// under 200 bytes in peers.json and past.json, which need no cleanup. These bytes don't count.
 const (
 	keptRuns     = 256
 	runBytes     = 22
