@@ -1,6 +1,9 @@
 package memory
 
-import "runtime/metrics"
+import (
+	"math"
+	"runtime/metrics"
+)
 
 // leastRoom is the room after each collection, so that a process whose data exceeds the limit
 // still makes progress.
@@ -10,7 +13,8 @@ const leastRoom = 16 << 20
 // It is negative if the collector has fallen behind. The runtime can't ensure its limit
 // by itself: it stops slowing down allocations when collections take half of the processors.
 //
-// A call takes microseconds.
+// While a third of the limit is free after a collection, the collector keeps up, and Room
+// returns math.MaxInt64. A call takes microseconds.
 func Room() int64 {
 	samples := []metrics.Sample{
 		{Name: "/gc/gomemlimit:bytes"},
@@ -25,5 +29,8 @@ func Room() int64 {
 	limit := bytes(0)
 	used := bytes(1) - bytes(2) - bytes(3)
 	sinceCollection := bytes(4) - bytes(5)
+	if used-sinceCollection < limit/3*2 {
+		return math.MaxInt64
+	}
 	return max(limit-used, leastRoom-sinceCollection)
 }

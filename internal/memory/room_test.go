@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"math"
 	"runtime"
 	"runtime/debug"
 	"testing"
@@ -11,11 +12,18 @@ func TestRoom(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1024 * mib))
 	runtime.GC()
+	data := make([]byte, 700*mib)
+	if room := Room(); room != math.MaxInt64 {
+		t.Errorf("%d bytes while the heap may be only garbage, want no limit", room)
+	}
+
+	runtime.GC()
 	before := Room()
-	data := make([]byte, 100*mib)
-	if taken := before - Room(); before < 900*mib || taken < 99*mib || taken > 101*mib {
+	more := make([]byte, 100*mib)
+	if taken := before - Room(); before < 280*mib || taken < 99*mib || taken > 101*mib {
 		t.Errorf("100 MiB have taken %d of %d bytes", taken, before)
 	}
+	runtime.KeepAlive(more)
 
 	debug.SetMemoryLimit(50 * mib)
 	runtime.GC()

@@ -1,28 +1,50 @@
 package quota
 
 import (
+	"sync/atomic"
+
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/wire"
 )
 
 // The limits in bytes bound what requests hold, but not the garbage that they leave. A full
 // store leaves little room for garbage, and millions of files take seconds to collect. So
-// a node accepts large writes only while its heap has room for their copies.
+// such a node accepts a large request only while its heap has room.
 
 const (
-	// writeCopies is what a leader allocates for each byte that is pending at one node. It makes
-	// about eight copies of a write, and other nodes forward as many writes.
-	writeCopies = 32
 	// receivedCopies is what a node has already allocated for each byte of a request. It doesn't
 	// count against that request, or the largest one might never fit.
 	receivedCopies = 2
+	// writeCopies is what a leader allocates for each byte that is pending at one node. It makes
+	// about eight copies of a write, and other nodes forward as many writes.
+	writeCopies = 32
 )
 
-// heapIsFull reports whether a large request of n bytes must be refused, because the pending
-// writes need all room in the heap.
-func (s *Shares) heapIsFull(n int) bool {
-	pending := s.node.used[ProposalBytes].Load()
-	return writeCopies*pending-receivedCopies*int64(n) > s.heapRoom()
+// heap tracks the requests of all identities that will need room in the heap.
+type heap struct {
+	room    func() int64 // memory.Room, except in tests
+	held    atomic.Int64 // bytes of all Holds
+	pending atomic.Int64 // bytes of the large pending writes
+}
+
+// canDecode reports whether a request of n bytes may be decoded beside those that are held.
+// It is lenient, because not all clients repeat a request that is refused at this point.
+func (p *heap) canDecode(n int) bool {
+	return p.held.Load()-receivedCopies*int64(n) <= p.room()
+}
+
+// canPropose reports whether a write of n bytes may join the pending writes. The first
+// large one always may.
+func (p *heap) canPropose(n int) bool {
+	pending := p.pending.Load()
+	return n <= SmallRequest || pending == 0 || writeCopies*pending <= p.room()
+}
+
+// addPending counts a write of n bytes. n is negative when the write has ended.
+func (p *heap) addPending(n int) {
+	if max(n, -n) > SmallRequest {
+		p.pending.Add(int64(n))
+	}
 }
 
 // noMemory returns the refusal of a large request of n bytes.

@@ -59,8 +59,8 @@ func (h *Hold) Resize(n int) *doozerpb.Error {
 	if growth == 0 {
 		return nil
 	}
-	if growth > SmallRequest && h.share.of.heapIsFull(n) {
-		return noMemory(n) // before decoding makes garbage
+	if growth > SmallRequest && !h.share.of.heap.canDecode(n) {
+		return noMemory(n)
 	}
 	h.share.AddUnfinished(growth)
 	if growth > 0 && h.share.requestsExceed(3) {
@@ -69,6 +69,7 @@ func (h *Hold) Resize(n int) *doozerpb.Error {
 		return noMemory(n)
 	}
 	h.bytes += growth
+	h.share.of.heap.held.Add(int64(growth))
 	return nil
 }
 

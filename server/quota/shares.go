@@ -39,7 +39,7 @@ var resourceNames = [resources]string{
 type Shares struct {
 	limits     *Limits
 	clock      func() int64
-	heapRoom   func() int64 // memory.Room, except in tests
+	heap       heap
 	audit      *audit.Recorder
 	byIdentity sync.Map // identity to *Share; has each identity that has called since the start
 	node       *Share   // the sum of all shares, and the share of callers without an identity
@@ -69,7 +69,7 @@ type Share struct {
 
 // NewShares returns Shares of l. clock returns a monotonic time in nanoseconds.
 func NewShares(l *Limits, clock func() int64, r *audit.Recorder) *Shares {
-	s := &Shares{limits: l, clock: clock, heapRoom: memory.Room, audit: r}
+	s := &Shares{limits: l, clock: clock, heap: heap{room: memory.Room}, audit: r}
 	s.node = &Share{
 		of:            s,
 		responses:     newBudget(l.nodeResponseBytes(), nil),
@@ -120,13 +120,13 @@ func (h *Share) Reserve(t Resource, n int) *doozerpb.Error {
 
 // reserveWrite reserves n bytes of ProposalBytes.
 func (h *Share) reserveWrite(n int) *doozerpb.Error {
-	first := h.of.node.used[ProposalBytes].Load() == 0
-	if !first && n > SmallRequest && h.of.heapIsFull(n) {
+	if !h.of.heap.canPropose(n) {
 		return noMemory(n)
 	}
 	if e := h.reserve(ProposalBytes, n); e != nil {
 		return delayResend(e, n)
 	}
+	h.of.heap.addPending(n)
 	return nil
 }
 
@@ -168,6 +168,9 @@ func (h *Share) Refused() {
 
 // Release ends the use of n of t.
 func (h *Share) Release(t Resource, n int) {
+	if h != nil && t == ProposalBytes {
+		h.of.heap.addPending(-n)
+	}
 	for ; h != nil && n != 0; h = h.node {
 		h.used[t].Add(-int64(n))
 	}
