@@ -124,6 +124,12 @@ func (in *inbox) receive(m any) error {
 	if e := in.resize(len(raw.Bytes())); e != nil {
 		return wire.Status(e)
 	}
+	switch request.(type) {
+	case *doozerpb.SetRequest, *doozerpb.TxnRequest: // etcd's writes wait instead, since its clients don't retry
+		if e := in.share.CheckWrite(len(raw.Bytes())); e != nil {
+			return wire.Status(e)
+		}
+	}
 	size, err := wire.Measure(raw.Bytes(), request)
 	if err != nil {
 		return wire.Status(wire.Errorf(doozerpb.Code_BAD_REQUEST, "%v", err))

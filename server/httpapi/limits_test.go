@@ -72,11 +72,13 @@ func newFake(f *fakeNode) *Handler {
 func limitBodies(h *Handler, bytes int) *quota.Share {
 	limits := quota.Limits{RequestBytes: bytes / 2}.OrDefault()
 	share := quota.NewShares(&limits, nil, nil).Of(access.Permit{})
-	h.cfg.Reserve = func(context.Context) func(int) *doozerpb.Error { return newResize(share) }
+	h.cfg.Reserve = func(context.Context, int) (resize, *doozerpb.Error) { return newResize(share), nil }
 	return share
 }
 
-func newResize(share *quota.Share) func(int) *doozerpb.Error {
+type resize = func(int) *doozerpb.Error
+
+func newResize(share *quota.Share) resize {
 	hold := share.NewHold()
 	return hold.Resize
 }
@@ -154,7 +156,7 @@ func TestBodiesOfOneCaller(t *testing.T) {
 		return caller, nil
 	}})
 	shares := map[string]*quota.Share{"a": limitBodies(h, 16*maxValue), "b": limitBodies(h, 16*maxValue)}
-	h.cfg.Reserve = func(context.Context) func(int) *doozerpb.Error { return newResize(shares[caller]) }
+	h.cfg.Reserve = func(context.Context, int) (resize, *doozerpb.Error) { return newResize(shares[caller]), nil }
 	shares["a"].AddUnfinished(16 * maxValue)
 	large := strings.Repeat("x", 2*quota.SmallRequest)
 	put := func(body io.Reader) int {
@@ -176,6 +178,21 @@ func TestBodiesOfOneCaller(t *testing.T) {
 	}
 	if shares["a"].AddUnfinished(0) {
 		t.Error("the refused body is still counted")
+	}
+}
+
+// A write that the node would refuse is read to its end, so that the client gets the response.
+func TestRefusedBodyIsDiscarded(t *testing.T) {
+	h := newFake(&fakeNode{set: func(*doozerpb.SetRequest) error { return errors.New("the write was made") }})
+	h.cfg.Reserve = func(_ context.Context, length int) (resize, *doozerpb.Error) {
+		return nil, &doozerpb.Error{Code: doozerpb.Code_OVERLOADED, RetryMs: uint32(length)}
+	}
+	body := strings.NewReader(strings.Repeat("x", 20_000))
+	r := httptest.NewRequest("PUT", "/v1/files/a", body)
+	r.Header.Set("Content-Length", "20000")
+	w := ask(h, r)
+	if w.Code != 429 || !strings.Contains(w.Body.String(), "20000") || body.Len() != 0 {
+		t.Errorf("status %d with %d unread bytes: %s", w.Code, body.Len(), w.Body)
 	}
 }
 

@@ -143,10 +143,14 @@ func (r *request) count(n int) error {
 		return nil
 	}
 	r.bytes += n
-	refusal := r.resize(r.bytes)
-	if refusal == nil {
-		return nil
+	if refusal := r.resize(r.bytes); refusal != nil {
+		return noRoomForBody(refusal)
 	}
+	return nil
+}
+
+// noRoomForBody returns the problem for a refusal of Config.Reserve.
+func noRoomForBody(refusal *doozerpb.Error) *problem {
 	p := overloaded("bytes in request bodies")
 	p.RetryMs = refusal.RetryMs
 	return p
@@ -178,11 +182,17 @@ func (h *Handler) body(w http.ResponseWriter, r *request, limit int64) ([]byte, 
 	if _, err := h.cfg.Node.Self(r.ctx, &doozerpb.SelfRequest{}); err != nil {
 		return nil, err
 	}
+	var refusal *doozerpb.Error
 	if h.cfg.Reserve != nil {
-		r.resize = h.cfg.Reserve(r.ctx)
+		r.resize, refusal = h.cfg.Reserve(r.ctx, int(r.ContentLength))
 	}
-	counted := countedBody{http.MaxBytesReader(w, r.Body, limit), r}
-	body, err := io.ReadAll(transfer.NewReader(counted, func() { confirmProgress(w, r) }))
+	arriving := transfer.NewReader(http.MaxBytesReader(w, r.Body, limit), func() { confirmProgress(w, r) })
+	if refusal != nil {
+		// Otherwise the connection would be closed, and the client might not get the response.
+		_, _ = io.Copy(io.Discard, arriving)
+		return nil, noRoomForBody(refusal)
+	}
+	body, err := io.ReadAll(countedBody{arriving, r})
 	switch {
 	case err == nil:
 		clearReadDeadline(w)

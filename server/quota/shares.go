@@ -50,8 +50,8 @@ type Shares struct {
 
 // Share is the usage of one identity, or of the whole node.
 //
-// Reserve, ReserveWatch, InTurn, NewHold and NewReservation accept a nil Share, which has no
-// limits. So do the methods that release their results.
+// Reserve, CheckWrite, ReserveWatch, InTurn, NewHold and NewReservation accept a nil Share, which
+// has no limits. So do the methods that release their results.
 type Share struct {
 	of            *Shares
 	node          *Share // nil for the share of the node
@@ -118,10 +118,19 @@ func (h *Share) Reserve(t Resource, n int) *doozerpb.Error {
 	return h.reserve(t, n)
 }
 
+// CheckWrite returns an error if the heap has no room for a write of n bytes. Reserve checks
+// that too. Callers use it before they decode the write, so that a refusal makes no garbage.
+func (h *Share) CheckWrite(n int) *doozerpb.Error {
+	if h != nil && !h.of.heap.canPropose(n) {
+		return noMemory(n)
+	}
+	return nil
+}
+
 // reserveWrite reserves n bytes of ProposalBytes.
 func (h *Share) reserveWrite(n int) *doozerpb.Error {
-	if !h.of.heap.canPropose(n) {
-		return noMemory(n)
+	if e := h.CheckWrite(n); e != nil {
+		return e
 	}
 	if e := h.reserve(ProposalBytes, n); e != nil {
 		return delayResend(e, n)
