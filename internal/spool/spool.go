@@ -60,6 +60,16 @@ func (d *Dir) Pipe(size int64) (*Pipe, error) {
 	return p, nil
 }
 
+// Room returns the size of the largest pipe that d could make now.
+func (d *Dir) Room() int64 {
+	if d == nil {
+		return 0
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.unpromised()
+}
+
 // unpromised returns the spare bytes that remain when all pipes are full. The caller holds mu.
 func (d *Dir) unpromised() int64 {
 	var promised int64

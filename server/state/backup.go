@@ -153,13 +153,17 @@ func (b *Backup) measure(meta checkpoint.Meta, records recordSource) (err error)
 // openPipe sets b.in, and returns its other end. copied is the size of the second store that the
 // records come from, or 0. A large one must not wait for the reader, so it needs a spool.
 func (b *Backup) openPipe(copied int64) (pipeWriter, error) {
-	p, err := b.cfg.Spools.Pipe(b.Size)
-	if err == nil {
-		b.in = p
-		return p, nil
-	}
-	if copied > b.cfg.Memory/retainedShare {
-		return nil, err
+	needsSpool := copied > b.cfg.Memory/retainedShare
+	// The reader may save the backup on the same disk. Without room for both, the spool would yield.
+	if needsSpool || b.cfg.Spools.Room() >= 2*b.Size {
+		p, err := b.cfg.Spools.Pipe(b.Size)
+		if err == nil {
+			b.in = p
+			return p, nil
+		}
+		if needsSpool {
+			return nil, err
+		}
 	}
 	in, out := io.Pipe()
 	b.in = in

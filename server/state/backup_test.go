@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"weak"
 
@@ -186,6 +187,21 @@ func TestLargeCopyNeedsSpool(t *testing.T) {
 	}
 	cfg.Spools = roomySpools(t)
 	wantEnd(t, openBackup(t, m, cfg), nil)
+}
+
+// The disk has room for one copy of the backup, which the reader takes.
+func TestBackupLeavesRoomForItsReader(t *testing.T) {
+	m := busyMachine(t)
+	first := openBackup(t, m, BackupConfig{})
+	wantEnd(t, first, nil)
+
+	var spare atomic.Int64
+	spare.Store(first.Size * 3 / 2)
+	spools := &spool.Dir{Path: t.TempDir(), Spare: spare.Load}
+	b := openBackup(t, m, BackupConfig{Spools: spools})
+	spare.Store(-1) // as it would be with both copies
+	spools.Yield()
+	wantEnd(t, b, nil)
 }
 
 // The store is replaced before the backup has a stream.
