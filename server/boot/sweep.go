@@ -2,6 +2,7 @@ package boot
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/doozer-store/doozer/client/session"
@@ -44,12 +45,25 @@ func (n *Node) sweepWhenDue(ctx context.Context) {
 	}
 }
 
-// hasSessions reports whether the state has a session that can expire.
-func (n *Node) hasSessions() (found bool) {
-	glob, _ := store.CompileGlob(livestate.SessionGlob()) // always compiles
-	visit := func(e *store.Event) bool {
+// hasSessions reports whether the state has a session that can expire, or an instance of a
+// service or a similar file that a session may have left behind.
+func (n *Node) hasSessions() bool {
+	canExpire := func(e *store.Event) bool {
 		r, err := session.ParseRecord(e.Value())
-		found = err == nil && !r.Kept()
+		return err == nil && !r.Kept()
+	}
+	if n.hasFile(livestate.SessionGlob(), canExpire) {
+		return true
+	}
+	isOwned := func(e *store.Event) bool { return livestate.SessionOf(e.Path()) != "" }
+	return slices.ContainsFunc(livestate.OwnedSweeps(), func(glob string) bool { return n.hasFile(glob, isOwned) })
+}
+
+// hasFile reports whether the state has a file that matches the pattern, and that wanted accepts.
+func (n *Node) hasFile(pattern string, wanted func(*store.Event) bool) (found bool) {
+	glob, _ := store.CompileGlob(pattern) // always compiles
+	visit := func(e *store.Event) bool {
+		found = wanted(e)
 		return !found
 	}
 	scan := store.Scan{Visits: sweepCheckVisits}

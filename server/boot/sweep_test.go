@@ -111,6 +111,22 @@ func TestSweepLeavesIdleClusterAlone(t *testing.T) {
 	})
 }
 
+// The last session has ended before the sweep has seen it.
+func TestSweepDeletesInstancesWithoutSessions(t *testing.T) {
+	t.Parallel()
+	doozertest.Run(t, doozertest.Options{Nodes: 1}, func(t *testing.T, c *doozertest.Cluster) {
+		db := c.Client()
+		instance := "/service/web/" + strings.Repeat("d", 32) + "-1"
+		if _, err := db.Set(t.Context(), instance, []byte(`{"v":1,"addr":"h:80"}`)); err != nil {
+			t.Fatal(err)
+		}
+		simtime.Sleep(3 * time.Minute)
+		if _, err := db.Get(t.Context(), instance); !errors.Is(err, client.ErrNotExist) {
+			t.Errorf("the instance remains: %v", err)
+		}
+	})
+}
+
 // Each fault begins at several moments of a sweep's round. No live program has to open a new
 // session, and the sweep works afterwards.
 func TestSweepSparesLiveSessions(t *testing.T) {
