@@ -27,8 +27,12 @@ func (r *holder) awaitTurn(ctx context.Context, s *session.Session) (turn, error
 	}
 	t, err := r.acquire(waiting, s, r.wait == 0)
 	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
-		if t, err := r.lastTry(ctx, s); err == nil || errors.Is(err, line.ErrConf) {
+		t, err := r.lastTry(ctx, s)
+		if err == nil || errors.Is(err, line.ErrConf) {
 			return t, err
+		}
+		if errors.Is(err, line.ErrHeld) { // so the store is reachable, even if the wait ended in a request
+			return nil, r.notAcquired()
 		}
 	}
 	switch {
@@ -41,9 +45,13 @@ func (r *holder) awaitTurn(ctx context.Context, s *session.Session) (turn, error
 	case cli.IsUnreachable(err):
 		return nil, cli.Exit(cli.StatusUnreachable, withoutName(err))
 	case waiting.Err() != nil:
-		return nil, cli.Exit(cli.StatusNotAcquired, fmt.Errorf("not acquired within %v", r.wait))
+		return nil, r.notAcquired()
 	}
 	return nil, err
+}
+
+func (r *holder) notAcquired() error {
+	return cli.Exit(cli.StatusNotAcquired, fmt.Errorf("not acquired within %v", r.wait))
 }
 
 // lastTry follows a wait that has run out. A new process needs the holder's whole TTL to prove that
@@ -57,7 +65,27 @@ func (r *holder) lastTry(ctx context.Context, s *session.Session) (turn, error) 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(span, cancel)()
-	return r.acquire(ctx, s, true)
+	t, err := r.acquire(ctx, s, true)
+	if errors.Is(err, line.ErrHeld) && r.endDeadHolder(ctx, s) {
+		return r.acquire(ctx, s, true)
+	}
+	return t, err
+}
+
+// endDeadHolder ends the session of a holder that is dead, and reports whether there was one. A try
+// leaves that to the waiters in the queue, but their waits may all be too short too.
+func (r *holder) endDeadHolder(ctx context.Context, s *session.Session) bool {
+	queue, _, err := line.ReadOrder(ctx, s.Store(), r.c.Subject)
+	if err != nil {
+		return false
+	}
+	holders := queue.Entries[:queue.Holders]
+	overdue, _ := line.Overdue(ctx, s.Store(), s.ID(), holders, len(holders)) // none after an error
+	if len(overdue) == 0 {
+		return false
+	}
+	dead, _ := session.Challenge(ctx, s.Store(), overdue[0].Session)
+	return dead
 }
 
 // awaitWithdrawal waits until the session has left the queue, because a try would take its entry

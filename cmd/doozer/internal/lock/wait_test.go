@@ -3,6 +3,8 @@ package lock
 import (
 	"context"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -51,6 +53,46 @@ func TestWaitPassesDeadHolderWithLongTTL(t *testing.T) {
 			t.Errorf("after %v: %v", took, err)
 		}
 	})
+}
+
+// Each wait runs out while the next one is in the queue.
+func TestOverlappingWaitsPassDeadHolder(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		addDeadHolder(t, st)
+		var acquired atomic.Int64
+		var jobs sync.WaitGroup
+		for range 7 {
+			p := sessiontest.Start(t, st)
+			jobs.Go(func() {
+				defer p.Close()
+				if _, err := waitFor(t, p, 15*time.Minute); err == nil {
+					acquired.Add(1)
+				}
+			})
+			time.Sleep(10 * time.Minute)
+		}
+		if acquired.Load() == 0 {
+			t.Error("after more than the holder's TTL, no job has got the lock")
+		}
+		jobs.Wait()
+	})
+}
+
+// The wait runs out at each step of joining the queue.
+func TestShortWaitFindsLockHeld(t *testing.T) {
+	const delay = 100 * time.Millisecond
+	for wait := delay / 4; wait < 5*delay; wait += delay / 2 {
+		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+			if _, err := lock.Acquire(t.Context(), sessiontest.Start(t, st).Session, "x"); err != nil {
+				t.Fatal(err)
+			}
+			p := sessiontest.Start(t, st)
+			p.Client.Delay(delay)
+			if _, err := waitFor(t, p, wait); fmt.Sprint(err) != fmt.Sprint("not acquired within ", wait) {
+				t.Errorf("wait of %v: %v", wait, err)
+			}
+		})
+	}
 }
 
 func TestWaitTakesFreeSlotBesideDeadHolder(t *testing.T) {
