@@ -16,6 +16,28 @@ const leastRoom = 16 << 20
 // While a third of the limit is free after a collection, the collector keeps up, and Room
 // returns math.MaxInt64. A call takes microseconds.
 func Room() int64 {
+	u := readUsage()
+	if u.used-u.sinceCollection < u.limit/3*2 {
+		return math.MaxInt64
+	}
+	return max(u.limit-u.used, leastRoom-u.sinceCollection)
+}
+
+// Exceeded reports whether the process is so far above the runtime's limit that it has used half
+// of the margin that LimitRuntime leaves.
+func Exceeded() bool {
+	u := readUsage()
+	return u.used-u.limit > u.limit/32
+}
+
+// usage is the runtime's memory in bytes.
+type usage struct {
+	limit           int64
+	used            int64 // without free pages
+	sinceCollection int64 // the part of used that the last collection has not found alive
+}
+
+func readUsage() usage {
 	samples := []metrics.Sample{
 		{Name: "/gc/gomemlimit:bytes"},
 		{Name: "/memory/classes/total:bytes"},
@@ -26,11 +48,9 @@ func Room() int64 {
 	}
 	metrics.Read(samples)
 	bytes := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
-	limit := bytes(0)
-	used := bytes(1) - bytes(2) - bytes(3)
-	sinceCollection := bytes(4) - bytes(5)
-	if used-sinceCollection < limit/3*2 {
-		return math.MaxInt64
+	return usage{
+		limit:           bytes(0),
+		used:            bytes(1) - bytes(2) - bytes(3),
+		sinceCollection: bytes(4) - bytes(5),
 	}
-	return max(limit-used, leastRoom-sinceCollection)
 }

@@ -25,8 +25,15 @@ func TestRoom(t *testing.T) {
 	}
 	runtime.KeepAlive(more)
 
+	if Exceeded() {
+		t.Error("800 MiB exceed a limit of 1 GiB")
+	}
+
 	debug.SetMemoryLimit(50 * mib)
 	runtime.GC()
+	if !Exceeded() {
+		t.Error("700 MiB don't exceed a limit of 50 MiB")
+	}
 	if room := Room(); room < leastRoom/2 || room > leastRoom+mib {
 		t.Errorf("%d bytes after a collection above the limit, want about %d", room, leastRoom)
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/doozer-store/doozer/consensus/checkpoint"
+	"github.com/doozer-store/doozer/internal/memory"
 	"github.com/doozer-store/doozer/internal/spool"
 	"github.com/doozer-store/doozer/store"
 )
@@ -224,13 +225,18 @@ func (m *Machine) limitBackups() {
 }
 
 // mayRetain returns the bytes that b and the newer backups may retain: the memory that the
-// store leaves unused, except for a quarter. The caller holds m.mu.
+// store leaves unused, except for a quarter. A fragmented heap can need more than that quarter,
+// so the process's real memory counts too. The caller holds m.mu.
 func (b *Backup) mayRetain() int64 {
+	least := b.cfg.Memory / retainedShare
+	if memory.Exceeded() {
+		return least
+	}
 	used := sizeOf(b.m.st)
 	if b.cfg.Omit != nil {
 		used *= 2
 	}
-	return max(b.cfg.Memory/retainedShare, b.cfg.Memory-b.cfg.Memory/4-used)
+	return max(least, b.cfg.Memory-b.cfg.Memory/4-used)
 }
 
 // until returns a source that fails with the cause of ctx once that is done.

@@ -9,6 +9,7 @@ import (
 	"math"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -175,6 +176,12 @@ func TestMayRetain(t *testing.T) {
 		if got := c.b.mayRetain(); got != c.want {
 			t.Errorf("%s: %d bytes, want %d", name, got, c.want)
 		}
+	}
+
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1 << 20))
+	b := &Backup{m: m, cfg: BackupConfig{Memory: 16 * size}}
+	if got := b.mayRetain(); got != size {
+		t.Errorf("above the runtime's limit: %d bytes, want %d", got, size)
 	}
 }
 
