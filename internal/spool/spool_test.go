@@ -101,6 +101,20 @@ func TestPipesShareTheRoom(t *testing.T) {
 	newPipe(t, d, 60)
 }
 
+func TestNilDirHasNoRoom(t *testing.T) {
+	var d *Dir
+	if _, err := d.Pipe(1); !errors.Is(err, ErrNoRoom) || d.Room() != 0 {
+		t.Errorf("room for %d bytes: %v", d.Room(), err)
+	}
+}
+
+func TestCloseTwice(t *testing.T) {
+	p := newPipe(t, newDir(t, new(int64(100))), 60)
+	if err := errors.Join(p.Close(), p.Close()); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestPipesYield(t *testing.T) {
 	room := int64(100)
 	d := newDir(t, &room)
