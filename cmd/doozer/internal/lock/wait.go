@@ -66,10 +66,14 @@ func (r *holder) lastTry(ctx context.Context, s *session.Session) (turn, error) 
 	defer cancel()
 	defer context.AfterFunc(span, cancel)()
 	t, err := r.acquire(ctx, s, true)
-	if errors.Is(err, line.ErrHeld) && r.endDeadHolder(ctx, s) {
-		return r.acquire(ctx, s, true)
+	if !errors.Is(err, line.ErrHeld) {
+		return t, err
 	}
-	return t, err
+	ended := r.endDeadHolder(ctx, s)
+	if !ended {
+		return nil, err
+	}
+	return r.acquire(ctx, s, true)
 }
 
 // endDeadHolder ends the session of a holder that is dead, and reports whether there was one. A try

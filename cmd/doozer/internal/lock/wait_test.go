@@ -8,9 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
@@ -55,44 +57,50 @@ func TestWaitPassesDeadHolderWithLongTTL(t *testing.T) {
 	})
 }
 
-// Each wait runs out while the next one is in the queue.
+// Each wait runs out while the next one is in the queue. No sweep begins that soon.
 func TestOverlappingWaitsPassDeadHolder(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		addDeadHolder(t, st)
+		dead := sessiontest.Start(t, st, session.TTL(6*time.Second))
+		if _, err := lock.Acquire(t.Context(), dead.Session, "x"); err != nil {
+			t.Fatal(err)
+		}
+		dead.Client.Cut()
 		var acquired atomic.Int64
 		var jobs sync.WaitGroup
-		for range 7 {
+		for range 15 {
 			p := sessiontest.Start(t, st)
 			jobs.Go(func() {
 				defer p.Close()
-				if _, err := waitFor(t, p, 15*time.Minute); err == nil {
+				if _, err := waitFor(t, p, 2500*time.Millisecond); err == nil {
 					acquired.Add(1)
 				}
 			})
-			time.Sleep(10 * time.Minute)
+			time.Sleep(time.Second)
 		}
 		if acquired.Load() == 0 {
-			t.Error("after more than the holder's TTL, no job has got the lock")
+			t.Error("after more than twice the holder's TTL, no job has got the lock")
 		}
 		jobs.Wait()
 	})
 }
 
-// The wait runs out at each step of joining the queue.
+// The wait runs out before the store has responded.
 func TestShortWaitFindsLockHeld(t *testing.T) {
-	const delay = 100 * time.Millisecond
-	for wait := delay / 4; wait < 5*delay; wait += delay / 2 {
-		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-			if _, err := lock.Acquire(t.Context(), sessiontest.Start(t, st).Session, "x"); err != nil {
-				t.Fatal(err)
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		env := &cli.Env{Subject: "x", Timeout: cli.TimeoutFlag{Limit: 5 * time.Second}}
+		r := &holder{c: &command{env}, wait: time.Millisecond}
+		r.acquire = func(ctx context.Context, _ *session.Session, try bool) (turn, error) {
+			if try {
+				return nil, line.ErrHeld
 			}
-			p := sessiontest.Start(t, st)
-			p.Client.Delay(delay)
-			if _, err := waitFor(t, p, wait); fmt.Sprint(err) != fmt.Sprint("not acquired within ", wait) {
-				t.Errorf("wait of %v: %v", wait, err)
-			}
-		})
-	}
+			<-ctx.Done()
+			return nil, client.ErrUnreachable
+		}
+		_, err := r.awaitTurn(t.Context(), sessiontest.Start(t, st).Session)
+		if fmt.Sprint(err) != "not acquired within 1ms" {
+			t.Error(err)
+		}
+	})
 }
 
 func TestWaitTakesFreeSlotBesideDeadHolder(t *testing.T) {
