@@ -14,6 +14,7 @@ var rows = []struct {
 	{"all files", fullStore},
 	{"history", fullHistory},
 	{"time of a call", longCalls},
+	{"access rule", nil},
 	{"voters", nil},
 	{"standbys", nil},
 	{"writing clients", manyClients},
