@@ -13,11 +13,11 @@ const leastRoom = 16 << 20
 // It is negative if the collector has fallen behind. The runtime can't ensure its limit
 // by itself: it stops slowing down allocations when collections take half of the processors.
 //
-// While a third of the limit is free after a collection, the collector keeps up, and Room
+// While half of the limit is free after a collection, the collector keeps up, and Room
 // returns math.MaxInt64. A call takes microseconds.
 func Room() int64 {
 	u := readUsage()
-	if u.used-u.sinceCollection < u.limit/3*2 {
+	if u.used-u.sinceCollection < u.limit/2 {
 		return math.MaxInt64
 	}
 	return max(u.limit-u.used, leastRoom-u.sinceCollection)
