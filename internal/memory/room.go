@@ -13,15 +13,18 @@ const leastRoom = 16 << 20
 // It is negative if the collector has fallen behind. The runtime can't ensure its limit
 // by itself: it stops slowing down allocations when collections take half of the processors.
 //
-// While half of the limit is free after a collection, the collector keeps up, and Room
-// returns math.MaxInt64. A call takes microseconds.
+// Unless memory is Scarce, the collector keeps up, and Room returns math.MaxInt64. A call
+// takes microseconds.
 func Room() int64 {
 	u := readUsage()
-	if u.used-u.sinceCollection < u.limit/2 {
+	if !u.scarce() {
 		return math.MaxInt64
 	}
 	return max(u.limit-u.used, leastRoom-u.sinceCollection)
 }
+
+// Scarce reports whether the last collection has left half of the runtime's limit in use.
+func Scarce() bool { return readUsage().scarce() }
 
 // Exceeded reports whether the process is so far above the runtime's limit that it has used half
 // of the margin that LimitRuntime leaves.
@@ -36,6 +39,8 @@ type usage struct {
 	used            int64 // without free pages
 	sinceCollection int64 // the part of used that the last collection has not found alive
 }
+
+func (u usage) scarce() bool { return u.used-u.sinceCollection >= u.limit/2 }
 
 func readUsage() usage {
 	samples := []metrics.Sample{

@@ -13,7 +13,7 @@ func TestRoom(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1024 * mib))
 	runtime.GC()
 	data := make([]byte, 700*mib)
-	if room := Room(); room != math.MaxInt64 {
+	if room := Room(); room != math.MaxInt64 || Scarce() {
 		t.Errorf("%d bytes while the heap may be only garbage, want no limit", room)
 	}
 
