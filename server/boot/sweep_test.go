@@ -111,7 +111,7 @@ func TestSweepLeavesIdleClusterAlone(t *testing.T) {
 	})
 }
 
-// The last session has ended before the sweep has seen it.
+// The last session expired between two looks of the sweep.
 func TestSweepDeletesInstancesWithoutSessions(t *testing.T) {
 	t.Parallel()
 	doozertest.Run(t, doozertest.Options{Nodes: 1}, func(t *testing.T, c *doozertest.Cluster) {

@@ -12,11 +12,11 @@ import (
 // such a node accepts a large request only while its heap has room.
 
 const (
-	// receivedCopies is what a node has already allocated for each byte of a request. It doesn't
+	// receivedCopies is the number of copies that a node makes to receive a request. They don't
 	// count against that request, or the largest one might never fit.
 	receivedCopies = 2
-	// writeCopies is what a leader allocates for each byte that is pending at one node. It makes
-	// about eight copies of a write, and other nodes forward as many writes.
+	// writeCopies estimates the bytes that a leader allocates for each byte pending at one node. It
+	// makes about eight copies of a write, and other nodes forward as many writes.
 	writeCopies = 32
 )
 
@@ -40,7 +40,7 @@ func (p *heap) canPropose(n int) bool {
 	return n <= SmallRequest || pending == 0 || writeCopies*pending <= p.room()
 }
 
-// addPending counts a write of n bytes. n is negative when the write has ended.
+// addPending counts a write of n bytes. A negative n releases the write.
 func (p *heap) addPending(n int) {
 	if max(n, -n) > SmallRequest {
 		p.pending.Add(int64(n))
