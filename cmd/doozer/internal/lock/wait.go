@@ -76,15 +76,18 @@ func (r *holder) lastTry(ctx context.Context, s *session.Session) (turn, error) 
 	return r.acquire(ctx, s, true)
 }
 
-// endDeadHolder ends the session of a holder that is dead, and reports whether there was one. A try
-// leaves that to the waiters in the queue, but their waits may all be too short too.
+// endDeadHolder ends the session of a dead holder that keeps others waiting, and reports whether
+// there was one. A try leaves that to the waiters in the queue, but their waits may all be too short too.
 func (r *holder) endDeadHolder(ctx context.Context, s *session.Session) bool {
 	queue, _, err := line.ReadOrder(ctx, s.Store(), r.c.Subject)
 	if err != nil {
 		return false
 	}
 	holders := queue.Entries[:queue.Holders]
-	overdue, _ := line.Overdue(ctx, s.Store(), s.ID(), holders, len(holders)) // none after an error
+	if len(holders) == len(queue.Entries) { // without waiters, the try has checked them
+		return false
+	}
+	overdue, _ := line.Overdue(ctx, s.Store(), s.ID(), holders, queue.Conf.Limit) // none after an error
 	if len(overdue) == 0 {
 		return false
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
@@ -81,6 +82,47 @@ func TestOverlappingWaitsPassDeadHolder(t *testing.T) {
 			t.Error("after more than twice the holder's TTL, no job has got the lock")
 		}
 		jobs.Wait()
+	})
+}
+
+// A living reader would keep a writer waiting even after the dead reader has gone.
+func TestWaitEndsBesideLivingReader(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		addDeadHolder(t, st, lock.Read())
+		if _, err := lock.Acquire(t.Context(), sessiontest.Start(t, st).Session, "x", lock.Read()); err != nil {
+			t.Fatal(err)
+		}
+		var first sync.WaitGroup
+		defer first.Wait()
+		p := sessiontest.Start(t, st)
+		first.Go(func() { _, _ = waitFor(t, p, time.Minute, lock.Write()) })
+		synctest.Wait()
+
+		took, err := waitFor(t, sessiontest.Start(t, st), time.Second, lock.Write())
+		if fmt.Sprint(err) != "not acquired within 1s" || took > 2*time.Second {
+			t.Errorf("after %v: %v", took, err)
+		}
+	})
+}
+
+// Each read counts toward the limit of an access rule.
+func TestWaitReadsHoldersOnce(t *testing.T) {
+	const holders = 50
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		for range holders {
+			p := sessiontest.Start(t, st, session.TTL(time.Hour))
+			if _, err := lock.Acquire(t.Context(), p.Session, "x", lock.Limit(holders)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		p := sessiontest.Start(t, st)
+		before := st.Count().Gets
+		if _, err := waitFor(t, p, time.Millisecond, lock.Limit(holders)); err == nil {
+			t.Fatal("the semaphore has one holder too many")
+		}
+		if n := st.Count().Gets - before; n >= 2*holders {
+			t.Errorf("%d reads for %d holders", n, holders)
+		}
 	})
 }
 
