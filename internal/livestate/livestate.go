@@ -61,6 +61,14 @@ func SessionOf(path string) string {
 	return id
 }
 
+// OwnerOf is like SessionOf, but also returns "" if the value shows that the file is a user's.
+func OwnerOf(path string, value []byte) string {
+	if KindOf(path, value) == None {
+		return ""
+	}
+	return SessionOf(path)
+}
+
 // KindOf returns the kind of a file, or None.
 func KindOf(path string, value []byte) Kind {
 	s := shapeAt(path)

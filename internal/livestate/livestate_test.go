@@ -40,6 +40,7 @@ func TestKindOf(t *testing.T) {
 			"/a/lock/b/e/" + owned:     "",
 			"/service/web/db-1":        "",
 			"/service/" + owned:        "",
+			"/service/web/" + owned:    "10.0.0.1",
 			"/queue/mail/delayed/max":  "5",
 			"/once/banner":             "true",
 			"/sequence/format":         "INV-1",

@@ -48,9 +48,10 @@ var Shapes = sync.OnceValue(func() []Shape {
 		newShape(Locks, lock+`val`, object("v", "term", "value")),
 		newShape(Locks, lock+`val/\d+`, object("v", "state", "entry")),
 
-		newShape(Services, name+`/`+owned, ""),
-		newShape(Barriers, name+`/`+owned, ""),
-		newShape(FlagGroups, name+`/`+owned, ""),
+		// A user may name a file after a machine's ID or a digest, so these names prove nothing.
+		newShape(Services, name+`/`+owned, object("v")),
+		newShape(Barriers, name+`/`+owned, object("v")),
+		newShape(FlagGroups, name+`/`+owned, object("v")),
 		newShape(Jobs, name+`/(ready|reserved|delayed|buried)/`+name, object("tries", "ttr_ms")),
 		newShape(Runs, name, object("v", "due")),
 		newShape(Sequences, name, `^\s*\+?0*[1-9]\d{0,18}\s*$`),

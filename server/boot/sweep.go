@@ -55,7 +55,7 @@ func (n *Node) hasSessions() bool {
 	if n.hasFile(livestate.SessionGlob(), canExpire) {
 		return true
 	}
-	isOwned := func(e *store.Event) bool { return livestate.SessionOf(e.Path()) != "" }
+	isOwned := func(e *store.Event) bool { return livestate.OwnerOf(e.Path(), e.Value()) != "" }
 	return slices.ContainsFunc(livestate.OwnedSweeps(), func(glob string) bool { return n.hasFile(glob, isOwned) })
 }
 

@@ -101,6 +101,9 @@ func TestSweepLeavesIdleClusterAlone(t *testing.T) {
 		if _, err := db.Set(t.Context(), session.PathOf(strings.Repeat("a", 32)), []byte(`{"v":1,"ttl_ms":0}`)); err != nil {
 			t.Fatal(err)
 		}
+		if _, err := db.Set(t.Context(), "/service/web/"+strings.Repeat("b", 32)+"-80", []byte("a user's file")); err != nil {
+			t.Fatal(err)
+		}
 		checkIdle()
 		addDeadHolder(t, db)
 		simtime.Sleep(3 * time.Minute)

@@ -68,7 +68,8 @@ func (w *world) livestate() {
 	const id = "0123456789abcdef0123456789ABCDEF"
 	paths := []string{
 		"/app/x", "/session/timeout", "/session/" + id, "/lock/a/b/conf", "/lock/a/e/" + id + "-1",
-		"/service/web/db-1", "/sequence/n", "/redis/host", "/redis/a/master", "/queue/a/ready/x",
+		"/service/web/db-1", "/service/web/" + id + "-1",
+		"/sequence/n", "/redis/host", "/redis/a/master", "/queue/a/ready/x",
 	}
 	values := []string{"", "7\n", `{"v":1,"ttl_ms":1}`, `{"v":1,"mode":"mutex","limit":1}`, `{"tries":0,"ttr_ms":1}` + "\nx"}
 	for _, path := range paths {

@@ -13,6 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/livestate"
 	"github.com/doozer-store/doozer/internal/sleep"
 )
 
@@ -89,7 +90,7 @@ func (g *Guard) updateWatches() {
 	self := g.self()
 	oldest := ""
 	for _, f := range g.files {
-		id := SessionOf(f.Path)
+		id := livestate.OwnerOf(f.Path, f.Value)
 		switch {
 		case id == "": // created by hand
 		case g.dead[versionOf(f)]:

@@ -280,12 +280,12 @@ func DeleteOrphans(ctx context.Context, st session.Store) error {
 func deleteOrphans(ctx context.Context, st session.Store, globs ...string) error {
 	dirs := make(map[string][]client.File)
 	for _, glob := range globs {
-		files, err := recipe.List(ctx, st, glob, client.NoValues())
+		files, err := recipe.List(ctx, st, glob)
 		if err != nil && !errors.Is(err, client.ErrDenied) {
 			return err
 		}
 		for _, f := range files {
-			if SessionOf(f.Path) != "" {
+			if livestate.OwnerOf(f.Path, f.Value) != "" {
 				dirs[path.Dir(f.Path)] = append(dirs[path.Dir(f.Path)], f)
 			}
 		}

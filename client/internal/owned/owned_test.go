@@ -15,6 +15,9 @@ import (
 
 const ttl = sessiontest.TTL
 
+// record is the least that a recipe writes.
+const record = `{"v":1}`
+
 // A file exists as long as its session, whatever happens to the requests.
 func TestCreate(t *testing.T) {
 	for fault := fakestore.None; fault <= fakestore.Late; fault++ {
@@ -54,12 +57,12 @@ func TestCreate(t *testing.T) {
 func TestSweep(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		for i := range 6 {
-			st.Set(fmt.Sprintf("%s/x/%032x-1", Services, i), "")
+			st.Set(fmt.Sprintf("%s/x/%032x-1", Services, i), record)
 		}
-		st.Set(fmt.Sprintf("%s/y/%032x-1", Barriers, 1), "")
+		st.Set(fmt.Sprintf("%s/y/%032x-1", Barriers, 1), record)
 		st.Set(Services+"/x/by-hand", "")
 		p := sessiontest.Start(t, st)
-		if _, err := Create(t.Context(), p.Session, Services+"/z", nil); err != nil {
+		if _, err := Create(t.Context(), p.Session, Services+"/z", []byte(record)); err != nil {
 			t.Fatal(err)
 		}
 		if err := DeleteOrphans(t.Context(), p.Client); err != nil {
@@ -74,6 +77,29 @@ func TestSweep(t *testing.T) {
 		}
 		if len(st.Files(Services+"/z/*")) != 1 {
 			t.Error("the file of a living session is gone")
+		}
+	})
+}
+
+// The name of a user's file may begin with 32 hex digits too, such as the ID of a machine.
+func TestUserFilesRemain(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		for _, dir := range []string{Services, Barriers, FlagReports} {
+			st.Set(fmt.Sprintf("%s/x/%032x-8080", dir, 1), "10.0.0.1")
+		}
+		c := st.Client()
+		if err := DeleteOrphans(t.Context(), c); err != nil {
+			t.Fatal(err)
+		}
+		if left := st.Files("/**"); len(left) != 3 {
+			t.Fatalf("after a sweep: %v", left)
+		}
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		NewGuard(c, func() string { return "" }, nil).Run(ctx, Services+"/x")
+		if left := st.Files("/**"); len(left) != 3 {
+			t.Errorf("after a guard: %v", left)
 		}
 	})
 }

@@ -34,7 +34,7 @@ func TestSweepWithFewRights(t *testing.T) {
 	}
 	create := func(format string) func(*testing.T, *session.Session, int) string {
 		return func(t *testing.T, s *session.Session, n int) string {
-			f, err := owned.Create(t.Context(), s, strings.ReplaceAll(format, "%d", fmt.Sprint(n)), nil)
+			f, err := owned.Create(t.Context(), s, strings.ReplaceAll(format, "%d", fmt.Sprint(n)), []byte(`{"v":1}`))
 			must(t, err)
 			return f.Path
 		}
