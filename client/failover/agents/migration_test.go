@@ -23,19 +23,19 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// TestBackToSentinel follows the steps in docs/redis.md back to Redis Sentinel after
-// the master has changed. Sentinel must then keep the master, and replace it when it
-// dies.
+// TestBackToSentinel follows the steps in docs/reference/redis.md back to Redis Sentinel
+// after the master has changed. Sentinel must then keep the master, and replace it when
+// it dies.
 func TestBackToSentinel(t *testing.T) {
 	t.Parallel()
 	need.Program(t, "redis-server")
-	page, err := os.ReadFile("../../../docs/redis.md")
+	page, err := os.ReadFile("../../../docs/reference/redis.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	restore := regexp.MustCompile("`redis-cli -p PORT (CONFIG SET [^`]*)`").FindSubmatch(page)
 	if restore == nil {
-		t.Fatal("docs/redis.md does not show how to restore the settings")
+		t.Fatal("docs/reference/redis.md does not show how to restore the settings")
 	}
 	store := fakestore.New()
 	conf := failover.NewConf(2)
