@@ -131,6 +131,7 @@ func (w *world) renewKey() {
 	line := "key " + key + "\n"
 	_, err = w.db.Set(w.ctx, "/ctl/access/program", append(rule.Value, line...))
 	w.must(errors.Join(err, os.WriteFile(w.key+".new", file, 0o600), os.Rename(w.key+".new", w.key)))
+	time.Sleep(w.fault.rulePause)
 	_, err = w.db.Set(w.ctx, "/ctl/access/program", []byte(rights+line))
 	w.must(err)
 }

@@ -24,6 +24,9 @@ type fault struct {
 	lag time.Duration
 	// large is the number of values of 1 MiB that are written at once during the fault.
 	large int
+	// rulePause is the time between two changes of an access rule. Each change makes the pending
+	// writes pass through the log again. On slow disks, a holder has time for that once in a TTL.
+	rulePause time.Duration
 }
 
 // cleanFaults are the ways to lose a node.
@@ -39,7 +42,7 @@ var cleanFaults = []fault{
 var partialFaults = []fault{
 	{name: "hung disk", inject: plain((*doozertest.Node).HangDisk)},
 	{name: "slow disk", inject: slowDisk, serves: true, lag: 2 * slowSync},
-	{name: "slow disks", inject: slowDisk, all: true, serves: true, leads: true, lag: slowSync},
+	{name: "slow disks", inject: slowDisk, all: true, serves: true, leads: true, lag: slowSync, rulePause: faultTime},
 	{name: "long link", inject: slowPeers(longLink), serves: true, leads: true},
 	{name: "long links", inject: slowPeers(longLink), all: true, serves: true, leads: true},
 	{name: "thin link", inject: slowPeers(thinLink), serves: true, leads: true, large: 4},
