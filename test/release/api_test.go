@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -50,8 +51,11 @@ func apicheck(args ...string) (string, error) {
 	cmd := exec.Command("go", append([]string{"run", "./apicheck"}, args...)...)
 	cmd.Dir = filepath.Join(root(), ".ci", "tools")
 	out, err := cmd.CombinedOutput()
-	return string(out), err
+	return downloads.ReplaceAllString(string(out), ""), err
 }
+
+// downloads matches what go prints if its cache lacks a module.
+var downloads = regexp.MustCompile(`(?m)^go: downloading .*\n`)
 
 // TestNewExportsNeedListing runs apicheck on two small versions of a module.
 func TestNewExportsNeedListing(t *testing.T) {
