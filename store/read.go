@@ -35,6 +35,21 @@ func (s *Store) Get(path string, rev int64) (*Event, *Error) {
 	return nil, noEnt(path)
 }
 
+// LastAuthor returns who last set the file at path, even if the file was deleted since. It returns
+// "" if the history has no such write.
+func (s *Store) LastAuthor(path string) string {
+	n := s.lookup(path)
+	if n == nil {
+		return ""
+	}
+	for _, e := range []*Event{n.head, n.previous()} {
+		if e != nil && !e.Del() {
+			return e.Author()
+		}
+	}
+	return ""
+}
+
 // Stat describes the file or directory at path as of rev, where 0 means the latest
 // rev. It returns the same errors as Get, except IsDir.
 func (s *Store) Stat(path string, rev int64) (Info, *Error) {

@@ -62,8 +62,9 @@ func (p Permit) Check(c *store.Command) *store.Error {
 			return err
 		}
 	}
+	conds := &conditions{all: c.Conds}
 	for i := range c.Ops {
-		err := p.writeOp(c, &c.Ops[i])
+		err := p.writeOp(c.Kind, conds, &c.Ops[i])
 		if err != nil {
 			err.Index, err.Op = i, true
 			return err
@@ -93,16 +94,17 @@ func (p Permit) readCondition(c store.Condition) *store.Error {
 	return p.Read(c.Path)
 }
 
-// writeOp is like Write, for an operation of c. The operation may change a setting,
+// writeOp is like Write, for an operation of a command. The operation may change a setting,
 // or a file that only its owner may change.
-func (p Permit) writeOp(c *store.Command, op *store.Op) *store.Error {
+func (p Permit) writeOp(kind store.Kind, conds *conditions, op *store.Op) *store.Error {
 	switch {
-	case c.Kind != store.System:
-		err := p.Write(op.Path)
-		if err != nil && p.rule != nil {
-			err = p.writeOwned(c, op)
+	case kind != store.System:
+		if !p.writes(op.Path) {
+			if err := p.writeOwned(conds, op); err != nil {
+				return err
+			}
 		}
-		return err
+		return p.checkSession(conds, op)
 	case !isSetting(op):
 		return &store.Error{Code: store.BadRequest, Path: op.Path, Msg: "a transaction changes rules or other files, not both"}
 	case p.level != admin && op.Path == store.ForgetFile:
@@ -111,4 +113,27 @@ func (p Permit) writeOp(c *store.Command, op *store.Op) *store.Error {
 		return p.denied("change rules", op.Path)
 	}
 	return nil
+}
+
+// conditions finds the conditions of a command by path. A search for each operation would take
+// seconds for the largest transaction.
+type conditions struct {
+	all    []store.Condition
+	byPath map[string][]store.Condition // nil until it is needed
+}
+
+// on returns the conditions on path.
+func (c *conditions) on(path string) []store.Condition {
+	if c.byPath == nil {
+		c.byPath = make(map[string][]store.Condition, len(c.all))
+		for _, cond := range c.all {
+			c.byPath[cond.Path] = append(c.byPath[cond.Path], cond)
+		}
+	}
+	return c.byPath[path]
+}
+
+// requiresMissing reports whether a condition requires that no file exists at path.
+func (c *conditions) requiresMissing(path string) bool {
+	return slices.ContainsFunc(c.on(path), func(cond store.Condition) bool { return cond.Kind == store.Missing })
 }

@@ -46,5 +46,6 @@
 //
 // Clients write the sessions and queue entries of locks, and delete those of dead
 // clients. With a lock line, only the identity that wrote a file may change it.
-// Others may delete it once the session has expired.
+// Others may delete it once the session has expired. They can never create that session
+// again, or name an entry after it. Only nodes write the sessions of the HTTP API.
 package access

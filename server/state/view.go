@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -214,12 +215,11 @@ func (t *revTimes) add(rev int64, now time.Time) {
 // since returns the time that has at least passed since this node applied rev. It
 // returns 0 if that is unknown.
 func (t *revTimes) since(rev int64, now time.Time) time.Duration {
-	for _, x := range t.list {
-		if x.rev >= rev {
-			return now.Sub(x.at)
-		}
+	i, _ := slices.BinarySearchFunc(t.list, rev, func(x revTime, rev int64) int { return cmp.Compare(x.rev, rev) })
+	if i == len(t.list) {
+		return 0
 	}
-	return 0
+	return now.Sub(t.list[i].at)
 }
 
 // FileAt implements access.State.
@@ -234,6 +234,8 @@ func (m *Machine) FileAt(path string) access.File {
 		f.Unchanged = m.times.since(e.Rev, time.Now())
 	} else {
 		f.IsDir = err.Code == store.IsDir
+		f.Author = m.st.LastAuthor(path)
+		f.HasFiles = m.owned.has(path)
 	}
 	return f
 }

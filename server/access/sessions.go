@@ -1,0 +1,83 @@
+package access
+
+import (
+	"encoding/json"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/doozer-store/doozer/internal/livestate"
+	"github.com/doozer-store/doozer/store"
+)
+
+// The recipes assume that a session never returns, and that an entry belongs to the session in
+// its name. So a session belongs to its author, also after its end: no other identity may create
+// it again, or name an entry after it. The exception is a rule whose write lines cover the session.
+//
+// Nodes know the author of an ended session only while the history has its deletion. After that,
+// the id stays unusable as long as an entry or an instance is named after it.
+
+// checkSession returns an error if op uses a session that is not the caller's. writeOwned protects
+// the files that exist.
+func (p Permit) checkSession(conds *conditions, op *store.Op) *store.Error {
+	session := p.sessionUsedBy(op)
+	switch {
+	case session == "":
+	case session != op.Path:
+		f := p.state.FileAt(session)
+		if p.isForeign(f) && webOwner(f.Value) != p.who {
+			return p.denied("name an entry after the session of another identity", op.Path)
+		}
+	case webOwner(op.Value) != "":
+		return p.denied("write a session of the HTTP API", op.Path)
+	case conds.requiresMissing(session) && p.isForeign(p.state.FileAt(session)):
+		return p.denied("reuse the id of a session", op.Path)
+	}
+	return nil
+}
+
+// NeedsLatest reports whether Check must see all acknowledged writes to decide on c. That is so if c
+// uses a session that this node doesn't know, because another identity may just have created it.
+func (p Permit) NeedsLatest(c *store.Command) bool {
+	return slices.ContainsFunc(c.Ops, func(op store.Op) bool {
+		session := p.sessionUsedBy(&op)
+		return session != "" && p.state.FileAt(session).Author == ""
+	})
+}
+
+// sessionUsedBy returns the path of the session that op writes, or that the entry which op writes is
+// named after. It returns "" if there is none, or if the caller has all rights to that session.
+func (p Permit) sessionUsedBy(op *store.Op) string {
+	if p.level != byRule || p.state == nil || op.Del {
+		return ""
+	}
+	session := op.Path
+	if strings.HasPrefix(op.Path, lockDir) && strings.HasSuffix(path.Dir(op.Path), "/e") {
+		session = sessionDir + livestate.SessionOf(op.Path)
+	}
+	if !strings.HasPrefix(session, sessionDir) || livestate.KindAt(session) != livestate.Sessions || p.writes(session) {
+		return ""
+	}
+	return session
+}
+
+// isForeign reports whether a session, which may have ended, can belong to another identity.
+func (p Permit) isForeign(session File) bool {
+	if session.Author == "" {
+		return session.HasFiles
+	}
+	return session.Author != p.who
+}
+
+// webOwner returns the identity for which a node would keep the session with the given content,
+// or "". It decodes the content as package client/session/web does.
+func webOwner(session []byte) string {
+	var record struct {
+		By    string `json:"by"`
+		Epoch uint64 `json:"epoch"`
+	}
+	if json.Unmarshal(session, &record) != nil || record.Epoch == 0 {
+		return ""
+	}
+	return record.By
+}

@@ -1,0 +1,78 @@
+package access
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/doozer-store/doozer/store"
+)
+
+func TestSessionKeepsAuthor(t *testing.T) {
+	ids := strings.NewReplacer(
+		"NEW", strings.Repeat("0", 32), "OWN", strings.Repeat("1", 32), "CLOSED", strings.Repeat("2", 32),
+		"WEB", strings.Repeat("3", 32), "LIVE", strings.Repeat("4", 32), "ENDED", strings.Repeat("5", 32),
+		"FORGOTTEN", strings.Repeat("6", 32))
+	const web = `{"v":1,"ttl_ms":1000,"by":"a","epoch":1}`
+	st := files{}
+	for name, f := range map[string]File{
+		"OWN":       {Rev: 10, Author: "a"},
+		"CLOSED":    {Author: "a", HasFiles: true},
+		"WEB":       {Rev: 10, Author: "node n", Value: []byte(web)},
+		"LIVE":      {Rev: 10, Author: "b"},
+		"ENDED":     {Author: "b"},
+		"FORGOTTEN": {HasFiles: true},
+		"timeout":   {Author: "b"},
+	} {
+		st[sessionDir+ids.Replace(name)] = f
+	}
+	for _, row := range []struct {
+		rule, path, value string
+		rev               int64  // of the condition; 0 requires that the file is missing
+		want              string // part of the error
+		needsLatest       bool
+	}{
+		{rule: "session", path: "/session/NEW", needsLatest: true},
+		{rule: "session", path: "/session/OWN", rev: 10},
+		{rule: "session", path: "/session/CLOSED"},         // a retry of its creation
+		{rule: "session", path: "/session/ENDED", rev: 10}, // the condition fails
+		{rule: "session", path: "/session/timeout"},
+		{rule: "session", path: "/session/LIVE", want: "reuse the id"}, // it may end before the write is applied
+		{rule: "session", path: "/session/ENDED", want: "reuse the id"},
+		{rule: "session", path: "/session/FORGOTTEN", want: "reuse the id", needsLatest: true},
+		{rule: "write /session/**", path: "/session/ENDED"},
+		{rule: "admin", path: "/session/NEW", value: web},
+
+		{rule: "session", path: "/session/NEW", value: web, want: "HTTP API", needsLatest: true},
+		{rule: "session", path: "/session/OWN", rev: 10, value: `{"BY":"b","\u0065poch":1}`, want: "HTTP API"},
+		{rule: "session", path: "/session/OWN", rev: 10, value: `{"v":1,"ttl_ms":1000,"by":"cron"}`},
+
+		{rule: "lock x", path: "/lock/x/e/NEW-1", needsLatest: true},
+		{rule: "lock x", path: "/lock/x/e/OWN-1"},
+		{rule: "lock x", path: "/lock/x/e/WEB-1"},
+		{rule: "lock x", path: "/lock/x/e/by-hand"},
+		{rule: "lock x", path: "/lock/x/val/LIVE-1"},
+		{rule: "lock x", path: "/lock/x/e/LIVE-1", want: "name an entry"},
+		{rule: "lock x", path: "/lock/x/e/ENDED-1-2-r", want: "name an entry"},
+		{rule: "write /lock/x/**", path: "/lock/x/e/LIVE-1", want: "name an entry"},
+		{rule: "write /app/**", path: "/app/e/LIVE-1"},
+	} {
+		path := ids.Replace(row.path)
+		cond := store.Condition{Path: path, Kind: store.Missing}
+		if row.rev > 0 {
+			cond = store.Condition{Path: path, Kind: store.Unchanged, Rev: row.rev}
+		}
+		c := store.Command{Kind: store.Write, Conds: []store.Condition{cond}, Ops: []store.Op{{Path: path, Value: []byte(row.value)}}}
+		rules := table(map[string]string{"a": "key " + key("a") + "\n" + row.rule})
+		p := rules.Permit(NewCaller("", Shown{Key: key("a")}, "")).In(st)
+		if err := p.Check(&c); (err == nil) != (row.want == "") || err != nil && !strings.Contains(err.Msg, row.want) {
+			t.Errorf("%+v: %v", row, err)
+		}
+		if got := p.NeedsLatest(&c); got != row.needsLatest {
+			t.Errorf("%+v: NeedsLatest is %v", row, got)
+		}
+		c.Ops[0].Del = true
+		if err := p.Check(&c); err != nil {
+			t.Errorf("%+v, as a deletion: %v", row, err)
+		}
+	}
+}
