@@ -83,6 +83,13 @@ func (g *Guard) Represent(id string, d time.Duration) {
 	}
 }
 
+// Represents reports whether g acts for the session id.
+func (g *Guard) Represents(id string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return time.Now().Before(g.represented[id])
+}
+
 // updateWatches starts and stops goroutines to watch the right files. The caller
 // holds g.mu.
 func (g *Guard) updateWatches() {

@@ -49,6 +49,9 @@ func (c *call) readFile() (*sessionFile, error) {
 	if json.Unmarshal(file.Value, &f.record) != nil || f.Epoch == 0 || f.By != c.identity {
 		return nil, newError(doozerpb.Code_DENIED, path, "the session belongs to another client: open one with POST /v1/sessions")
 	}
+	// The caller may have written the file itself.
+	f.Instances = slices.DeleteFunc(f.Instances, func(path string) bool { return !c.isInstancePath(path) })
+	f.Instances = f.Instances[:min(len(f.Instances), maxInstances)]
 	f.restored = f.Epoch != epoch
 	return f, nil
 }
@@ -116,13 +119,19 @@ func (c *call) change(plan func(*sessionFile) (client.Txn, error)) (*sessionFile
 	return nil, errContended()
 }
 
-// commit executes t. Its author is the node, so its message names the caller.
+// commit executes t for the caller.
 func (c *call) commit(t client.Txn) error {
-	if c.identity != "" {
-		t.Message = "for " + c.identity
-	}
+	t.Message = c.message()
 	_, err := c.st.Txn(c.ctx, t)
 	return err
+}
+
+// message returns the message of the caller's changes. Their author is the node, so it names the caller.
+func (c *call) message() string {
+	if c.identity == "" {
+		return ""
+	}
+	return "for " + c.identity
 }
 
 // interfered reports whether a transaction failed because another write changed or

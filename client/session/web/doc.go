@@ -17,5 +17,6 @@
 // Requests wait with Await, as Go programs do. Those in a long queue share their reads of it.
 //
 // A Service writes under the node's identity. Config.Authorize checks the rights of
-// the caller first. A session belongs to the identity that opened it.
+// the caller first. A session belongs to the identity that opened it. Its file may be
+// forged, so a Service checks each instance that the file lists before it acts on it.
 package web

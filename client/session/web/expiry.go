@@ -81,10 +81,23 @@ func (c *call) guardService(dir string, d time.Duration) *guard {
 // session would expire without another heartbeat.
 func (c *call) guardServicesOf(f *sessionFile) {
 	for _, instance := range f.Instances {
+		if !c.mayGuard(instance) {
+			continue
+		}
 		if g := c.guardService(path.Dir(instance), 2*f.TTL()+linger); g != nil {
 			g.Represent(c.Session, f.TTL())
 		}
 	}
+}
+
+// mayGuard reports whether an instance is the caller's. Only the first heartbeat at this node
+// has to read it.
+func (c *call) mayGuard(instance string) bool {
+	if g := c.s.guards.get(path.Dir(instance)); g != nil && g.Represents(c.Session) {
+		return true
+	}
+	own, _ := c.ownsInstance(instance) // the next heartbeat tries again
+	return own
 }
 
 // runner is the work of a task. run returns when it is complete or ctx is done.

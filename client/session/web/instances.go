@@ -1,9 +1,13 @@
 package web
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
+	"path"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
@@ -23,6 +27,27 @@ func (c *call) authorizeInstance() (path string, err error) {
 	}
 	path = fmt.Sprintf("%s/%s/%s-%d", registry.Dir, c.name, c.Session, c.Place)
 	return path, c.authorize(WriteFile, path)
+}
+
+// isInstancePath reports whether join could have written the file at p for the caller's session.
+func (c *call) isInstancePath(p string) bool {
+	service := path.Base(path.Dir(p))
+	place, ok := strings.CutPrefix(p, registry.Dir+"/"+service+"/"+c.Session+"-")
+	_, err := strconv.Atoi(place)
+	return ok && err == nil && owned.CheckName(service) == nil
+}
+
+// ownsInstance reports whether an instance that the session lists exists, and is the caller's. Its
+// name doesn't prove that, since a forged session can have any id.
+func (c *call) ownsInstance(path string) (bool, error) {
+	f, err := c.st.Get(c.ctx, path)
+	if errors.Is(err, client.ErrNotExist) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	return c.identity == "" || f.Message == c.message() || f.Author == c.identity, nil
 }
 
 // joined is the response to PUT /v1/services/NAME.

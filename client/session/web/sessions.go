@@ -123,8 +123,12 @@ func (c *call) deleteSession() (released int, err error) {
 	}
 	t := client.Txn{If: []client.Cond{client.Unchanged(f.path, f.rev)}, Do: []client.Op{client.DelOp(f.path)}}
 	for _, path := range f.Instances {
-		if err := c.deleteIfExists(&t, path); err != nil {
+		own, err := c.ownsInstance(path)
+		if err != nil {
 			return 0, err
+		}
+		if own {
+			t.Do = append(t.Do, client.DelOp(path))
 		}
 	}
 	for _, e := range entries[:min(len(entries), closeBatch)] {
