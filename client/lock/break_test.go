@@ -50,6 +50,20 @@ func TestBreak(t *testing.T) {
 	})
 }
 
+// Without keys, each connection of a program is another author.
+func TestBreakAfterReconnect(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		a := sessiontest.Start(t, st)
+		token, err := st.Client().Set(t.Context(), "/lock/x/e/"+a.ID()+"-1", nil)
+		if err := errors.Join(err, a.Keep(t.Context()), Break(t.Context(), a.Client, "x", token)); err != nil {
+			t.Fatal(err)
+		}
+		if left := st.Files("/session/*"); len(left) > 0 {
+			t.Error("remaining sessions:", left)
+		}
+	})
+}
+
 // Scripts that only keep and break locks never run long enough to sweep.
 func TestBreakLeavesNoFile(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {

@@ -40,6 +40,7 @@ func TestStories(t *testing.T) {
 		{"bring back a directory", (*team).deletedDirectory},
 		{"merge with a faster writer", (*team).fasterWriter},
 		{"free a lock", (*team).abandonedLock},
+		{"free a forged lock", (*team).forgedLock},
 		{"see a dead node", (*team).deadNode},
 	} {
 		t.Run(story.name, func(t *testing.T) {
@@ -171,9 +172,26 @@ func (m *team) abandonedLock() {
 	m.click("dialog button.main", "Release")
 	m.shows(".verdict", "No problems found")
 	m.expectMissing(held.Path())
+	m.expectMissing(session.PathOf(s.ID()))
 	next, err := lock.Try(ctx, m.session(), "db/migrate")
 	m.check(err)
 	m.check(next.Release(ctx))
+}
+
+// forgedLock releases an entry that Bob has named after a kept session of Ann.
+func (m *team) forgedLock() {
+	const kept = `{"v":1,"ttl_ms":0}`
+	id := strings.Repeat("a", 32)
+	entry := "/lock/bob/e/" + id + "-1"
+	m.write("ann", "", object{"set": session.PathOf(id), "value": kept})
+	m.write("bob", "", object{"set": entry, "value": `{"v":1}`})
+	m.begin()
+	m.open(m.url + "#locks")
+	m.click(".card button", "Release the lock")
+	m.click("dialog button.main", "Release")
+	m.shows(".toast", "bob is released")
+	m.expectMissing(entry)
+	m.expectFile(session.PathOf(id), kept)
 }
 
 func (m *team) deadNode() {

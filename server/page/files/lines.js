@@ -67,6 +67,7 @@ function placeOf(file, sessions) {
   const id = name.replace(/-r$/, '').replace(/-[^-]*$/, '')
   /** @type {{ why?: string }} */
   const { why } = objectOf(file)
+  const session = sessions.get(`/session/${id}`)
   return {
     path: file.path,
     token: file.rev,
@@ -74,9 +75,16 @@ function placeOf(file, sessions) {
     shared,
     why,
     session: `/session/${id}`,
-    owner: ownerOf(sessions.get(`/session/${id}`)),
+    owner: ownerOf(session),
+    // The name of an entry doesn't prove that the session is its own.
+    ownsSession: !!session && identityOf(session) === identityOf(file),
   }
 }
+
+// identityOf returns who wrote a file. It returns '' for a node and for a caller without a key, because
+// one program then has several authors.
+/** @param {Entry} file */
+const identityOf = ({ author }) => (/^node |:\d+$/.test(author) ? '' : author)
 
 // ownerOf describes a session. The session is silent if its last heartbeat is older
 // than its TTL. Without a connection, the page can't know that.

@@ -120,7 +120,7 @@ function row(line, p, known) {
 export const releaseButton = (line, holder) =>
   h('button.small', { onclick: () => askRelease(line, holder) }, 'Release the lock')
 
-// askRelease deletes a holder's entry and its session. The write fails if the session
+// askRelease deletes a holder's entry and its own session. The write fails if the session
 // has sent another heartbeat since the user saw it.
 /** @param {Line} line @param {Position} holder */
 function askRelease(line, holder) {
@@ -133,7 +133,7 @@ function askRelease(line, holder) {
       h(
         'p.dim',
         null,
-        gone(holder.owner)
+        gone(holder.owner) && holder.ownsSession
           ? 'This ends its session, so it loses its other locks too. '
           : 'Make sure that its work has ended. ',
         line.waiting.length
@@ -144,7 +144,7 @@ function askRelease(line, holder) {
     action: 'Release',
     kind: '.danger',
     submit: async () => {
-      await api.txn(session.rev ? [entry, session] : [entry], 'released by hand', [entry, session]).catch((error) => {
+      await api.txn(holder.ownsSession ? [entry, session] : [entry], 'released by hand', [entry, session]).catch((error) => {
         throw error.code === 'REV_MISMATCH'
           ? new Error('Nothing was changed: the holder is back, or no longer has the lock.')
           : error

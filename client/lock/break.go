@@ -1,0 +1,94 @@
+package lock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/recipe"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/line"
+)
+
+// ErrNotKept means that the lock's session is not kept. Such a lock is released
+// when its session expires, and Break does not release it earlier.
+var ErrNotKept = errors.New("the lock's session is not kept, so it expires by itself")
+
+// Break releases a lock whose session was kept with session.Session.Keep. token
+// identifies the holder. Break does not cancel the holder's context, but the store
+// rejects further writes with the holder's token.
+//
+// Break ends the holder's session too, unless the entry was written by another identity.
+// It also deletes an entry whose name has no valid session id, since that never expires either.
+func Break(ctx context.Context, st session.Store, name string, token int64) error {
+	if !line.ValidName(name) {
+		return fmt.Errorf("lock %s: %w", name, ErrBadName)
+	}
+	lines, err := line.All(ctx, st, name)
+	if err != nil {
+		return fmt.Errorf("lock %s: %w", name, err)
+	}
+	for _, l := range lines {
+		for _, e := range l.Entries {
+			if l.Name == name && e.Rev == token {
+				if err := breakEntry(ctx, st, e); err != nil {
+					return fmt.Errorf("lock %s: %w", name, err)
+				}
+				return nil
+			}
+		}
+	}
+	return fmt.Errorf("lock %s: %w", name, fmt.Errorf("%w: no queue entry has fencing token %d", client.ErrNotExist, token))
+}
+
+func breakEntry(ctx context.Context, st session.Store, e line.Entry) error {
+	t := recipe.Delete(e.Path, e.Rev)
+	t.Message = "broken by hand"
+	if e.Session != "" {
+		if err := endKeptSession(ctx, st, e, &t); err != nil {
+			return err
+		}
+	}
+	if _, err := st.Txn(ctx, t); err != nil {
+		return err
+	}
+	_ = line.Tidy(ctx, st, e.Name()) // the lock is released, and a sweep tries again
+	return nil
+}
+
+// endKeptSession adds the deletion of an entry's session to t, if one identity has written both.
+// The name of an entry doesn't prove that, and the session may hold other locks.
+func endKeptSession(ctx context.Context, st session.Store, e line.Entry, t *client.Txn) error {
+	f, err := st.Get(ctx, session.PathOf(e.Session))
+	if errors.Is(err, client.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if r, err := session.ParseRecord(f.Value); err != nil || !r.Kept() {
+		return ErrNotKept
+	}
+	entry, err := st.Get(ctx, e.Path)
+	if err != nil {
+		return err
+	}
+	if identityOf(entry) == identityOf(f) {
+		t.If = append(t.If, client.Unchanged(f.Path, f.Rev))
+		t.Do = append(t.Do, client.DelOp(f.Path))
+	}
+	return nil
+}
+
+// address matches the author of a caller without a key, which changes with each connection.
+var address = regexp.MustCompile(`:\d+$`)
+
+// identityOf returns the identity that has written f, or "" if the caller had none.
+func identityOf(f client.File) string {
+	if address.MatchString(f.Author) {
+		return ""
+	}
+	return f.Author
+}
