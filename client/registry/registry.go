@@ -203,7 +203,7 @@ func checkAddr(addr string) error {
 		return fmt.Errorf("%w: %q is not host:port", ErrBadAddr, addr)
 	case host == "":
 		return fmt.Errorf("%w: %q has no host", ErrBadAddr, addr)
-	case strings.ContainsFunc(host, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) || r == '/' || r == ',' }):
+	case !isPlain(host) || strings.ContainsAny(host, "/,"):
 		return fmt.Errorf("%w: %q is not a host name or IP address", ErrBadAddr, host)
 	case port == "":
 		return fmt.Errorf("%w: %q has no port", ErrBadAddr, addr)
@@ -212,6 +212,16 @@ func checkAddr(addr string) error {
 		return fmt.Errorf("%w: the port of %q is not a number from 1 to 65535", ErrBadAddr, addr)
 	}
 	return nil
+}
+
+// isPlain reports whether addr is one word without markup, so that it can't add anything to a
+// configuration or a command. It accepts more than checkAddr, because people register URLs and
+// Unix sockets by hand. The Python and JavaScript clients have the same rule.
+func isPlain(addr string) bool {
+	isMarkup := func(r rune) bool {
+		return !unicode.In(r, unicode.Letter, unicode.Mark, unicode.Number) && !strings.ContainsRune("-._~:/?=@%+,[]", r)
+	}
+	return addr != "" && !strings.ContainsFunc(addr, isMarkup)
 }
 
 // Watch yields the current instances of a service and then yields them again after
@@ -245,8 +255,8 @@ func Watch(ctx context.Context, st session.Store, name string) iter.Seq2[[]Insta
 func noSession() string { return "" }
 
 // Instances decodes the files of a service and sorts them by address. It skips files
-// that it can't decode. Use it if you read the files yourself, for example at an
-// earlier rev.
+// that it can't decode, and addresses with anything but letters, digits and -._~:/?=@%+,[].
+// Use it if you read the files yourself, for example at an earlier rev.
 //
 // Each address is listed once, with its newest file. An instance that has restarted has
 // two files until its old session has expired.
@@ -255,7 +265,7 @@ func Instances(files []client.File) []Instance {
 	files = slices.SortedFunc(slices.Values(files), func(a, b client.File) int { return cmp.Compare(b.Rev, a.Rev) })
 	for _, f := range files {
 		var r record
-		if json.Unmarshal(f.Value, &r) == nil && r.V == recordVersion && r.Addr != "" {
+		if json.Unmarshal(f.Value, &r) == nil && r.V == recordVersion && isPlain(r.Addr) {
 			set = append(set, Instance{Addr: r.Addr, Meta: r.Meta, Path: f.Path, Since: f.Time})
 		}
 	}

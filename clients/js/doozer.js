@@ -657,11 +657,13 @@ function instancesIn(files) {
   const instances = new Map()
   for (const file of files.toSorted((a, b) => a.rev - b.rev)) {
     const { addr, meta = null } = recordIn(file)
-    const isValid = addr && typeof addr === 'string' && (meta === null || isStrings(meta))
+    const isValid = typeof addr === 'string' && isPlainAddress(addr) && (meta === null || isStrings(meta))
     if (isValid) instances.set(addr, { addr, meta: meta ?? {} })
   }
   return [...instances.values()].sort((a, b) => (a.addr < b.addr ? -1 : 1))
 }
+
+const isPlainAddress = (addr) => /^[\p{L}\p{M}\p{N}\-._~:/?=@%+,[\]]+$/u.test(addr)
 
 const isStrings = (meta) => classOf(meta) === 'Object' && Object.values(meta).every((text) => typeof text === 'string')
 
@@ -2021,7 +2023,8 @@ export class Client {
     return this.#call(async () => {
       const call = { route: nameRoute('services', name), ...this.#limits(checkOptions(options, ['signal'])) }
       const { instances } = (await this.#transport.read(call)).json()
-      return instances.map(({ addr, meta = {} }) => ({ addr, meta }))
+      const plain = instances.filter(({ addr }) => isPlainAddress(addr)) // older nodes don't check
+      return plain.map(({ addr, meta = {} }) => ({ addr, meta }))
     })
   }
 

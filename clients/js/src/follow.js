@@ -169,11 +169,17 @@ function instancesIn(files) {
   const instances = new Map()
   for (const file of files.toSorted((a, b) => a.rev - b.rev)) {
     const { addr, meta = null } = recordIn(file)
-    const isValid = addr && typeof addr === 'string' && (meta === null || isStrings(meta))
+    const isValid = typeof addr === 'string' && isPlainAddress(addr) && (meta === null || isStrings(meta))
     if (isValid) instances.set(addr, { addr, meta: meta ?? {} })
   }
   return [...instances.values()].sort((a, b) => (a.addr < b.addr ? -1 : 1))
 }
+
+/**
+ * Reports whether an address is one word without markup, as in the Go package registry.
+ * @param {string} addr
+ */
+export const isPlainAddress = (addr) => /^[\p{L}\p{M}\p{N}\-._~:/?=@%+,[\]]+$/u.test(addr)
 
 /** @param {object} meta */
 const isStrings = (meta) => classOf(meta) === 'Object' && Object.values(meta).every((text) => typeof text === 'string')

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { describe, it } from 'node:test'
 import { DeniedError, UnavailableError } from 'doozer'
 import { hang, problem, setUp, suspend, until } from './helpers.js'
@@ -131,6 +132,16 @@ describe('followService', () => {
     await store.set(`/service/${name}/manual`, { v: 1, addr: 'h:1' })
     await until(t, () => service.instances.length > 0)
     assert.deepEqual(lists, [[], [{ addr: 'h:1', meta: {} }]])
+  })
+
+  it('skips addresses with markup', async (t) => {
+    const { store, name } = setUp(t)
+    const file = new URL('../../../client/registry/testdata/addresses.json', import.meta.url)
+    const { plain, markup } = JSON.parse(readFileSync(file, 'utf8'))
+    await Promise.all([...plain, ...markup].map((addr, i) => store.set(`/service/${name}/${i}`, { v: 1, addr })))
+    const want = plain.toSorted().map((addr) => ({ addr, meta: {} }))
+    assert.deepEqual((await store.followService(name)).instances, want)
+    assert.deepEqual(await store.members(name), want)
   })
 
   it('has an age that grows without news from a node', async (t) => {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import unicodedata
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -30,13 +31,20 @@ class Leader:
     token: int
 
 
+def is_plain(addr: str) -> bool:
+    """Report whether an address is one word without markup, as in Go's registry."""
+    return addr != "" and all(
+        unicodedata.category(c)[0] in "LMN" or c in "-._~:/?=@%+,[]" for c in addr
+    )
+
+
 def decode_instances(files: Mapping[str, File]) -> list[Instance]:
     # An instance that has restarted has two files until its old session expires.
     by_addr = {}
     for file in sorted(files.values(), key=lambda file: file.rev):
         record = _record_in(file)
         addr, meta = record.get("addr"), record.get("meta") or {}
-        if addr and isinstance(addr, str) and isinstance(meta, dict):
+        if isinstance(addr, str) and is_plain(addr) and isinstance(meta, dict):
             by_addr[addr] = Instance(addr, meta)
     return [by_addr[addr] for addr in sorted(by_addr)]
 

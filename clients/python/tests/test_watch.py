@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import json
 import queue
 import shutil
 import threading
@@ -143,6 +144,15 @@ def test_callbacks_receive_what_differs(store: doozer.Client, name: str) -> None
         assert services.get(timeout=PATIENCE) == [doozer.Instance("h:1", {"a": "b"})]
         assert leaders.get(timeout=PATIENCE) == doozer.Leader("me", lock.token)
     assert (services.get(timeout=PATIENCE), leaders.get(timeout=PATIENCE)) == ([], None)
+
+
+def test_addresses_with_markup_are_skipped(store: doozer.Client, name: str) -> None:
+    file = Path(__file__).parents[3] / "client/registry/testdata/addresses.json"
+    addrs = json.loads(file.read_bytes())
+    for i, addr in enumerate(addrs["plain"] + addrs["markup"]):
+        store.set(f"/service/{name}/{i}", {"v": 1, "addr": addr})
+    followed = [instance.addr for instance in store.follow_service(name).instances]
+    assert followed == store.members(name) == sorted(addrs["plain"])
 
 
 def test_dropped_watch_ends_its_thread(store: doozer.Client, name: str) -> None:
