@@ -155,7 +155,7 @@ type Action struct {
 	Kind Kind
 	// Next is the register that WriteRegister writes. The write requires that the
 	// sessions in Live are alive and that those in Gone have expired. It ends the
-	// sessions in Drop.
+	// sessions in Drop, if they belong to this node's agent.
 	Next             Register
 	Live, Gone, Drop []string
 	// The same write stores Hist, deletes the command if DropCmd is set, and

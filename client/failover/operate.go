@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/failover/internal/agentsession"
 	"github.com/doozer-store/doozer/client/session"
 )
 
@@ -198,14 +199,13 @@ func Remove(ctx context.Context, st session.Store, v View, name string) error {
 		conds = append(conds, client.Exists(session.PathOf(v.Register.Session)))
 	}
 	if n.Session != "" {
-		dead, err := session.Challenge(ctx, st, n.Session)
+		dead, err := session.Challenge(ctx, agentsession.Only(st, v.Group, name), n.Session)
 		if err != nil {
 			return fmt.Errorf("can't find out whether the agent of %s has stopped: %w", name, err)
 		}
 		if !dead {
 			return fmt.Errorf("%w: the agent of %s is running; stop it first", ErrRefused, name)
 		}
-		conds = append(conds, client.Missing(session.PathOf(n.Session)))
 	}
 	ops := []client.Op{client.DelOp(p.Node(name))}
 	if n.Stat.Rev != 0 {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/internal/agentsession"
 	"github.com/doozer-store/doozer/client/failover/internal/promise"
 	"github.com/doozer-store/doozer/client/failover/replica"
 	"github.com/doozer-store/doozer/client/session"
@@ -143,7 +144,7 @@ func Open(ctx context.Context, cfg Config) (*Agent, error) {
 	if e.f, err = failover.FollowWith(ctx, cfg.Store, cfg.Group, e.log); err != nil {
 		return nil, errors.Join(err, id.close())
 	}
-	who := "redis agent " + cfg.Group + "/" + cfg.Name
+	who := agentsession.Who(cfg.Group, cfg.Name)
 	s, err := session.Open(ctx, cfg.Store, session.TTL(conf.TTL()), session.Who(who), session.WithLogger(e.log),
 		session.InStep(paths.Register()))
 	if err != nil {

@@ -85,14 +85,12 @@ func (a *Agent) write(ctx context.Context, v *failover.View, act failover.Action
 		t.If = append(t.If, client.Missing(session.PathOf(id)))
 	}
 	for _, id := range act.Drop {
-		f, err := a.cfg.Store.Get(ctx, session.PathOf(id))
+		f, err := a.sessionsOf(a.cfg.Name).Get(ctx, session.PathOf(id))
 		switch {
 		case err == nil:
 			t.If = append(t.If, client.Unchanged(f.Path, f.Rev))
 			t.Do = append(t.Do, client.DelOp(f.Path))
-		case errors.Is(err, client.ErrNotExist):
-			t.If = append(t.If, client.Missing(session.PathOf(id)))
-		default:
+		case !errors.Is(err, client.ErrNotExist):
 			return err
 		}
 	}

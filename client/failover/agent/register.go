@@ -77,7 +77,9 @@ func (r *registration) update(ctx context.Context, v *failover.View, want failov
 	}
 	old, there := v.Node(want.Name)
 	if there && old.Instance != want.Instance && old.Alive {
-		return r.contend(ctx, &old)
+		if free, err := r.contend(ctx, &old); !free {
+			return err
+		}
 	}
 	// An election without a history compares the data itself.
 	if own := &r.state.own; !there && v.Register.ReplID != "" && !v.Restored() && own.Up && own.Keys > 0 && !v.Knows(own) {
@@ -104,14 +106,15 @@ func (r *registration) update(ctx context.Context, v *failover.View, want failov
 	return nil
 }
 
-// contend returns an error if another live agent has this node's name.
-func (r *registration) contend(ctx context.Context, old *failover.NodeView) error {
+// contend reports whether this node's name is free. It returns an error if another live
+// agent has it.
+func (r *registration) contend(ctx context.Context, old *failover.NodeView) (free bool, err error) {
 	r.log.Warn("another agent is registered under this name; waiting for its session to end", "session", old.Session, "host", old.Host)
-	dead, err := session.Challenge(ctx, r.cfg.Store, old.Session)
+	dead, err := session.Challenge(ctx, r.sessionsOf(old.Name), old.Session)
 	if err == nil && !dead {
-		return r.takenError(&old.Node)
+		return false, r.takenError(&old.Node)
 	}
-	return nil
+	return dead, nil
 }
 
 // takenError returns the error for an agent whose name or address belongs to n, a

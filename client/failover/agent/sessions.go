@@ -2,11 +2,11 @@ package agent
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/internal/agentsession"
 	"github.com/doozer-store/doozer/client/session"
 )
 
@@ -86,6 +86,11 @@ func (l *tracker) left(id string) time.Duration {
 	return max(0, life.Deadline()-l.s.Now())
 }
 
+// sessionsOf returns the store in which to end a session that a file ascribes to a node.
+func (e *env) sessionsOf(node string) session.Store {
+	return agentsession.Only(e.cfg.Store, e.cfg.Group, node)
+}
+
 // challenges waits for other agents' sessions to end, and ends those that have
 // expired. Only the loop uses it.
 type challenges struct {
@@ -97,14 +102,14 @@ type challenges struct {
 // and of the master, but neither the agent's own session, whose id is own, nor the
 // previous session of its node.
 func (c *challenges) update(ctx context.Context, v *failover.View, own string) {
-	ids := c.others(v, own)
+	nodes := c.others(v, own)
 	for id, stop := range c.stop {
-		if !slices.Contains(ids, id) {
+		if nodes[id] == "" {
 			stop()
 			delete(c.stop, id)
 		}
 	}
-	for _, id := range ids {
+	for id, node := range nodes {
 		if c.stop[id] != nil {
 			continue
 		}
@@ -113,20 +118,22 @@ func (c *challenges) update(ctx context.Context, v *failover.View, own string) {
 		c.wg.Go(func() {
 			// The result is not needed, since the view shows that the session has
 			// ended.
-			_ = session.AwaitDeath(ctx, c.cfg.Store, id)
+			_ = session.AwaitDeath(ctx, c.sessionsOf(node), id)
 		})
 	}
 }
 
-func (c *challenges) others(v *failover.View, own string) (list []string) {
+// others returns the names of the nodes to challenge, by the ids of their sessions.
+func (c *challenges) others(v *failover.View, own string) map[string]string {
+	nodes := make(map[string]string)
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
 		if n.Session != "" && n.Session != own && n.Alive && (n.Name != c.cfg.Name || n.Instance != c.instance) {
-			list = append(list, n.Session)
+			nodes[n.Session] = n.Name
 		}
 	}
-	if r := &v.Register; r.Session != "" && r.Session != own && v.MasterAlive && r.Node != c.cfg.Name && !slices.Contains(list, r.Session) {
-		list = append(list, r.Session)
+	if r := &v.Register; r.Session != "" && r.Session != own && v.MasterAlive && r.Node != c.cfg.Name {
+		nodes[r.Session] = r.Node
 	}
-	return list
+	return nodes
 }
