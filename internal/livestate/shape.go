@@ -39,19 +39,25 @@ var Shapes = sync.OnceValue(func() []Shape {
 		id    = `[0-9a-fA-F]{32}`
 		owned = id + `-[^/]*`
 		lease = `[0-9a-f]{1,16}`
+		// generated is a name from package owned or from the HTTP API.
+		generated = `[0-9a-f]{32}-([0-9a-f]{8}|\d+)`
+
+		// Values of JSON.
+		text  = `"[^"\\]*(?:\\.[^"\\]*)*"`
+		texts = `\{(?:` + text + `:` + text + `,?)+\}`
 	)
 	return []Shape{
 		newShape(Sessions, id, object("v", "ttl_ms")),
 
 		newShape(Locks, lock+`e/`+owned, ""),
-		newShape(Locks, lock+`conf`, object("v", "mode", "limit")),
-		newShape(Locks, lock+`val`, object("v", "term", "value")),
+		newShape(Locks, lock+`conf`, `^\s*\{\s*"v":\s*1,\s*"mode":\s*`+text+`,\s*"limit":\s*\d+\s*\}\s*$`),
+		newShape(Locks, lock+`val`, record(`"term":\d+,"value":`+text)),
 		newShape(Locks, lock+`val/\d+`, object("v", "state", "entry")),
 
 		// A user may name a file after a machine's ID or a digest, so these names prove nothing.
-		newShape(Services, name+`/`+owned, object("v")),
-		newShape(Barriers, name+`/`+owned, object("v")),
-		newShape(FlagGroups, name+`/`+owned, object("v")),
+		newShape(Services, name+`/`+generated, record(`"addr":`+text+`(,"meta":`+texts+`)?`)),
+		newShape(Barriers, name+`/`+generated, record(`"count":\d+(,"open":true)?`)),
+		newShape(FlagGroups, name+`/`+generated, record(`"who":`+text+`,"rev":\d+(,"(flags|old|bad)":.*)?`)),
 		newShape(Jobs, name+`/(ready|reserved|delayed|buried)/`+name, object("tries", "ttr_ms")),
 		newShape(Runs, name, object("v", "due")),
 		newShape(Sequences, name, `^\s*\+?0*[1-9]\d{0,18}\s*$`),
@@ -86,3 +92,7 @@ func newShape(kind Kind, path, value string) Shape {
 func object(members ...string) string {
 	return `^\s*\{[\s\S]*?"` + strings.Join(members, `":[\s\S]*?"`) + `":`
 }
+
+// record returns an expression for a value exactly as a recipe encodes it: a JSON object without
+// spaces, in which members follows the version.
+func record(members string) string { return `^\{"v":1,` + members + `\}$` }

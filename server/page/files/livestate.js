@@ -21,7 +21,7 @@ const views = new Map([
 ])
 
 // head is the number of bytes that are compared with a shape. It limits backtracking, and
-// the members that shapes look for come early.
+// the members that shapes look for come early. A shape that ends with $ needs the whole value.
 const head = 2048
 
 // kindOf returns the kind of live state of a file, or ''. Without bytes, as in a list of
@@ -30,8 +30,9 @@ const head = 2048
 export function kindOf(path, bytes) {
   const shape = shapes.find((s) => s.path.test(path))
   if (!shape) return ''
-  const fits = !bytes || !shape.value || shape.value.test(new TextDecoder().decode(bytes.subarray(0, head)))
-  return fits ? shape.kind : ''
+  if (!bytes || !shape.value) return shape.kind
+  const compared = shape.value.source.endsWith('$') ? bytes : bytes.subarray(0, head)
+  return shape.value.test(new TextDecoder().decode(compared)) ? shape.kind : ''
 }
 
 // leased reports whether a version or change of a file concerns an etcd key with a lease,
