@@ -21,12 +21,7 @@ import (
 // a log entry and a sync. The deadline still counts from the moment it was sent.
 func (l *Life) sendHeartbeats(ctx context.Context) error {
 	cfg := &l.s.cfg
-	// The first interval also counts from the moment that the write was sent. A slow store
-	// may have used much of it to create the file.
-	l.mu.Lock()
-	age := cfg.clock() - (l.deadline - cfg.times.Lasts)
-	l.mu.Unlock()
-	t := time.NewTimer(cfg.nextHeartbeat(time.Now().Add(-age)) - age)
+	t := time.NewTimer(l.untilHeartbeat())
 	defer t.Stop()
 	regular := true // the next heartbeat is neither requested nor a retry
 	for {
@@ -43,7 +38,6 @@ func (l *Life) sendHeartbeats(ctx context.Context) error {
 		if regular {
 			maxDelay = cfg.times.Delay
 		}
-		began := time.Now()
 		err := l.tryHeartbeat(ctx, maxDelay)
 		l.mu.Lock()
 		l.failure = err
@@ -51,7 +45,7 @@ func (l *Life) sendHeartbeats(ctx context.Context) error {
 		regular = err == nil
 		switch {
 		case err == nil:
-			t.Reset(max(cfg.nextHeartbeat(began)-time.Since(began), time.Millisecond))
+			t.Reset(l.untilHeartbeat())
 		case errors.Is(err, ErrLost), errors.Is(err, ErrKept):
 			return err
 		default:
@@ -61,6 +55,16 @@ func (l *Life) sendHeartbeats(ctx context.Context) error {
 			t.Reset(cfg.times.Retry)
 		}
 	}
+}
+
+// untilHeartbeat returns the time until the next regular heartbeat. The interval counts from the
+// moment that the last acknowledged write was sent. After an outage, that may be an earlier attempt.
+func (l *Life) untilHeartbeat() time.Duration {
+	cfg := &l.s.cfg
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	age := cfg.clock() - (l.deadline - cfg.times.Lasts)
+	return max(cfg.nextHeartbeat(time.Now().Add(-age))-age, time.Millisecond)
 }
 
 // tryHeartbeat sends one heartbeat. It times out at the end of the span, but not

@@ -54,6 +54,7 @@ export class Lock {
         hasQueued = true
         if (!entry.held && (!wait.passed || entry.overdue)) entry = await place.waitForLock(wait, signals, timeout)
         if (!entry.held) throw new BusyError(`the lock ${name} is held by another client`)
+        await place.session.renewIfEnding(signals, timeout)
         return new Lock(owner, name, place, entry)
       } catch (error) {
         await place.leave(error instanceof BusyError ? timeout : undefined)

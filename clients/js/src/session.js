@@ -123,6 +123,17 @@ export class Session {
     return this.#send(method, route, { ...fields, session: this.#id })
   }
 
+  /**
+   * Sends a heartbeat if the session is about to end, as just after an outage.
+   * @param {Signals} signals
+   * @param {Timeout} timeout
+   */
+  async renewIfEnding(signals, timeout) {
+    if (this.#deadline.remaining >= this.#times.interval) return
+    const renewed = this.changes.run(() => this.#heartbeat(), [...signals, this.signal], timeout)
+    await timeout.waitFor(renewed, signals)
+  }
+
   #heartbeat() {
     return this.#send('PUT', `/v1/sessions/${this.#id}`)
   }

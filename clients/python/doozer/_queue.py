@@ -73,6 +73,8 @@ class Claim:
             while not state["held"] and (now() < until or state.get("overdue")):
                 on_wait()
                 state = _wait_for_turn(entry, until, deadline.at, scope)
+            if state["held"]:
+                session.renew_if_ending(sessions.transport.deadline())
             if not entry.alive:
                 raise LockLost("the session has ended")
             if state["held"]:

@@ -127,14 +127,14 @@ class Session:
     ) -> Any:
         """Create the file of an entry. After an error, the file may exist."""
         fields = {**fields, "session": self.id, "place": entry.place}
-        if not deadline.wait_in_queue(lambda wait: self._turn.acquire(timeout=wait)):
-            raise self.transport.unavailable()
-        try:
-            reply = self._change("PUT", entry.url, fields, deadline.at)
-        finally:
-            self._turn.release()
+        reply = self._put_in_turn(entry.url, fields, deadline)
         entry.path, entry.token = reply["path"], reply.get("token", 0)
         return reply
+
+    def renew_if_ending(self, deadline: Deadline) -> None:
+        """Send a heartbeat if the session is about to end, as just after an outage."""
+        if self._deadline - now() < self.timing.interval:
+            self._put_in_turn(f"/v1/sessions/{self.id}", {}, deadline)
 
     def abandon(self, entry: Entry) -> None:
         """Have the entry removed in the background, however many attempts it takes."""
@@ -158,6 +158,16 @@ class Session:
             self._closing.cancel()
             self._ended.wait(CLOCK_CHECK_INTERVAL)
             self._delete(deadline)
+
+    def _put_in_turn(
+        self, url: str, fields: Mapping[str, object], deadline: Deadline
+    ) -> Any:
+        if not deadline.wait_in_queue(lambda wait: self._turn.acquire(timeout=wait)):
+            raise self.transport.unavailable()
+        try:
+            return self._change("PUT", url, fields, deadline.at)
+        finally:
+            self._turn.release()
 
     def _change(
         self, method: str, url: str, fields: Mapping[str, object], deadline: float
