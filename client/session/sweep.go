@@ -17,8 +17,8 @@ import (
 
 // If an owner dies without closing its session, clients that wait for what it holds
 // end the session; see expiry.go. Sweeps end the sessions that no client waits for, and
-// delete what they have left behind. The cluster sweeps too (web.Sweep), but not with
-// nodes of version 0.3.0 or earlier.
+// delete what they have left behind. The cluster's leader sweeps (web.Sweep), and so do
+// sessions that use services, barriers or flags.
 
 // AfterSweep makes the session sweep periodically until it is closed. After each Sweep
 // it calls clean, which deletes the files of sessions that are gone. All sessions
@@ -58,7 +58,7 @@ func (s *Session) sweepers(ctx context.Context) int {
 
 // Sweep ends the sessions that have expired, by the same rules as AwaitDeath. It
 // takes at least DefaultTTL, and longer if it ends a session with a longer TTL. It
-// returns the number of sessions that it found. Sessions that use locks, services,
+// returns the number of sessions that it found. Sessions that use services,
 // barriers or flags call it by themselves.
 func Sweep(ctx context.Context, st Store) (int, error) {
 	before, err := recipe.List(ctx, st, Dir+"/*", client.NoValues(), client.Local())
@@ -75,7 +75,7 @@ func Sweep(ctx context.Context, st Store) (int, error) {
 	st = &diary{Store: st} // the wait for the first sessions counts for all others
 	return forEach(ctx, st, func(f client.File) error {
 		r, err := ParseRecord(f.Value)
-		if revs[f.Path] != f.Rev || err == nil && r.Kept() {
+		if revs[f.Path] != f.Rev || err != nil || r.Kept() {
 			return nil
 		}
 		_, err = Challenge(ctx, st, path.Base(f.Path))

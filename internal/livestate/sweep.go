@@ -1,6 +1,7 @@
 package livestate
 
 import (
+	"path"
 	"slices"
 	"strings"
 )
@@ -11,8 +12,9 @@ import (
 // queuesBelow follows a directory of locks. No lock line of an access rule covers a plain /**.
 const queuesBelow = "/*/**"
 
-// LockSweep returns the glob that a sweep lists for the locks below dir.
-func LockSweep(dir string) string { return dir + queuesBelow }
+// LockSweep returns the glob that a sweep lists for locks. Clients up to 0.4.0 also list
+// directories further down.
+func LockSweep() string { return path.Join(dirs[Locks], queuesBelow) }
 
 // OwnedSweeps returns the globs that a sweep lists for services, barriers and flag groups.
 func OwnedSweeps() []string {
@@ -27,7 +29,3 @@ func IsSweep(glob string) bool {
 	allLocks := dirs[Locks] + "**" // clients up to 0.1.0 list this
 	return glob == allLocks || slices.Contains(OwnedSweeps(), glob)
 }
-
-// DisableSweep changes a *boot.Config, so that its node doesn't sweep. Package boot sets the
-// function. This keeps the setting out of that package's API.
-var DisableSweep func(config any)

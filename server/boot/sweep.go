@@ -3,6 +3,7 @@ package boot
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/doozer-store/doozer/client/session"
@@ -20,17 +21,13 @@ const (
 	sweepCheckVisits = 1000
 )
 
-func init() {
-	livestate.DisableSweep = func(config any) { config.(*Config).noSweep = true }
-}
-
 // sweepWhenDue removes dead programs while this node leads a cluster that has sessions. It does so
 // as an ordinary client, which exists only during that time. It returns when ctx is done.
 func (n *Node) sweepWhenDue(ctx context.Context) {
-	if n.cfg.noSweep {
+	if n.cfg.NoSweep {
 		return
 	}
-	due := func() bool { return n.consensus.Leader() == n.id.ID && n.hasSessions() }
+	due := func() bool { return n.consensus.Leader() == n.id.ID && n.needsSweep() }
 	for sleep.For(ctx, sweepCheckInterval) == nil {
 		if !due() {
 			continue
@@ -45,30 +42,49 @@ func (n *Node) sweepWhenDue(ctx context.Context) {
 	}
 }
 
-// hasSessions reports whether the state has a session that can expire, or an instance of a
-// service or a similar file that a session may have left behind.
-func (n *Node) hasSessions() bool {
-	canExpire := func(e *store.Event) bool {
-		r, err := session.ParseRecord(e.Value())
-		return err == nil && !r.Kept()
-	}
-	if n.hasFile(livestate.SessionGlob(), canExpire) {
+// needsSweep reports whether the state has a session that can expire, or a file that a session may
+// have left behind.
+func (n *Node) needsSweep() bool {
+	if n.hasFile(livestate.SessionGlob(), canExpire) || n.hasFile(livestate.LockSweep(), isUnusedConf) {
 		return true
 	}
-	isOwned := func(e *store.Event) bool { return livestate.OwnerOf(e.Path(), e.Value()) != "" }
 	return slices.ContainsFunc(livestate.OwnedSweeps(), func(glob string) bool { return n.hasFile(glob, isOwned) })
 }
 
-// hasFile reports whether the state has a file that matches the pattern, and that wanted accepts.
-func (n *Node) hasFile(pattern string, wanted func(*store.Event) bool) (found bool) {
-	glob, _ := store.CompileGlob(pattern) // always compiles
-	visit := func(e *store.Event) bool {
-		found = wanted(e)
-		return !found
+func canExpire(_ *store.Store, e *store.Event) bool {
+	r, err := session.ParseRecord(e.Value())
+	return err == nil && !r.Kept()
+}
+
+func isOwned(_ *store.Store, e *store.Event) bool {
+	return livestate.OwnerOf(e.Path(), e.Value()) != ""
+}
+
+// isUnusedConf reports whether e is the configuration of a lock without entries or slots. A program
+// may leave thousands of those, and run only between two looks.
+func isUnusedConf(st *store.Store, e *store.Event) bool {
+	lock, ok := strings.CutSuffix(e.Path(), "/conf")
+	if !ok || livestate.KindOf(e.Path(), e.Value()) != livestate.Locks {
+		return false
 	}
+	isDir := func(path string) bool {
+		_, err := st.Get(path, 0)
+		return err != nil && err.Code == store.IsDir
+	}
+	return !isDir(lock+"/e") && !isDir(lock+"/val")
+}
+
+// hasFile reports whether the state has a file that matches the pattern, and that wanted accepts.
+func (n *Node) hasFile(pattern string, wanted func(*store.Store, *store.Event) bool) (found bool) {
+	glob, _ := store.CompileGlob(pattern) // always compiles
 	scan := store.Scan{Visits: sweepCheckVisits}
 	for more := true; more && !found; {
-		n.machine.View(func(st *store.Store) { more, _ = st.Find(glob, &scan, visit) }) // the next look tries again
+		n.machine.View(func(st *store.Store) {
+			more, _ = st.Find(glob, &scan, func(e *store.Event) bool { // the next look tries again
+				found = wanted(st, e)
+				return !found
+			})
+		})
 	}
 	return found
 }

@@ -6,6 +6,7 @@ import (
 	"path"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/owned"
@@ -20,22 +21,41 @@ import (
 // rule of session.Challenge, and deletes the files that they have left behind. It returns when
 // ctx is done, or when due reports false and no such files remain.
 //
-// Unlike session.Sweep, a round doesn't wait for its verdicts. So a session with a TTL of an hour
-// delays the end of no other. Errors are ignored, because the next round tries again.
+// Sessions end on a goroutine of their own, so no number of files delays that. Errors are ignored,
+// because the next round tries again.
 func Sweep(ctx context.Context, st session.Store, due func() bool) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	suspects := tasks[suspect]{ctx: ctx, wg: &wg}
+	wg.Go(func() { endSessions(ctx, st) })
+	rounds := time.Tick(sweepInterval)
 	for more := false; more || due(); {
+		select {
+		case <-rounds:
+			more = deleteLeftovers(ctx, st)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// endSessions ends expired sessions until ctx is done. Unlike in session.Sweep, a round doesn't
+// wait for its verdicts. So a session with a TTL of an hour delays the end of no other.
+func endSessions(ctx context.Context, st session.Store) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	suspects := tasks[suspect]{ctx: ctx, wg: &wg}
+	rounds := time.Tick(sweepInterval)
+	for {
 		for _, id := range withoutAgents(ctx, st, quietSessions(ctx, st)) {
 			suspects.keep(id, 2*session.MaxTTL, func() suspect { return suspect{st, id} })
 		}
-		if sleep.For(ctx, sweepInterval-quietTime) != nil {
+		select {
+		case <-rounds:
+		case <-ctx.Done():
 			return
 		}
-		more = deleteLeftovers(ctx, st)
 	}
 }
 
@@ -96,7 +116,7 @@ func withoutAgents(ctx context.Context, st session.Store, ids []string) []string
 // Instances of services go a third at a time.
 func deleteLeftovers(ctx context.Context, st session.Store) (more bool) {
 	w := &writeRecorder{Store: st}
-	err := errors.Join(line.DeleteUnused(ctx, st), owned.DeleteOrphans(ctx, w))
+	err := errors.Join(owned.DeleteOrphans(ctx, w), line.DeleteUnused(ctx, st))
 	return w.wrote || err != nil
 }
 
