@@ -54,6 +54,8 @@ type holder struct {
 
 	path  string // path of the program
 	guard *runner.Guard
+	// storeDown is set by lastTry if the store has not responded.
+	storeDown bool
 }
 
 // run finds the program, waits for the turn, runs the command and releases the
@@ -94,6 +96,9 @@ func (r *holder) withSession(ctx context.Context, stdin io.Reader, fn func(*clie
 	}
 	defer db.Close()
 	err = fn(db, s)
+	if r.storeDown {
+		db.Close() // so that the session doesn't wait for the store again
+	}
 	if closeErr := s.Close(); err == nil && closeErr != nil {
 		// The command has succeeded, so this is only a warning: other clients must
 		// wait until the TTL has passed.

@@ -100,8 +100,8 @@ arrival. On a terminal, lock says after a second whom it waits for.
 
 With --wait, it also waits that long for a store that is not running yet, for
 example while the machine boots. Without --wait, it gives up after --timeout if
-the store does not respond. If the holder seems dead when --wait has passed,
-lock waits up to one more TTL of that holder.
+the store does not respond. If the holder seems dead when --wait has passed, and
+no other client waits, lock waits up to one more TTL of that holder.
 
 With --keep, the lock remains held after the command exits and across reboots,
 until 'doozer lock --break TOKEN NAME'. The command is then optional. Without a

@@ -12,8 +12,13 @@ import (
 	"github.com/doozer-store/doozer/internal/sleep"
 )
 
-// withdrawalPoll is the time between two looks for an entry that is being withdrawn.
-const withdrawalPoll = 20 * time.Millisecond
+const (
+	// withdrawalPoll is the time between two looks for an entry that is being withdrawn.
+	withdrawalPoll = 20 * time.Millisecond
+	// withdrawalTimeout limits a withdrawal, as the same time limits the closing of a session.
+	// After it, the store counts as down.
+	withdrawalTimeout = 5 * time.Second
+)
 
 // awaitTurn waits for the turn.
 func (r *holder) awaitTurn(ctx context.Context, s *session.Session) (turn, error) {
@@ -55,51 +60,25 @@ func (r *holder) notAcquired() error {
 }
 
 // lastTry follows a wait that has run out. A new process needs the holder's whole TTL to prove that
-// it is dead, and the wait may be shorter. If a holder seems dead, the try takes the rest of that
-// time. An outage ends it at the session's deadline.
+// it is dead, and the wait may be shorter. If only programs that seem dead are in the way, the try
+// takes the rest of that time. An outage ends it at the session's deadline.
 func (r *holder) lastTry(ctx context.Context, s *session.Session) (turn, error) {
-	span, err := r.awaitWithdrawal(ctx, s)
+	withdrawing, stop := context.WithTimeout(ctx, withdrawalTimeout)
+	defer stop()
+	span, err := r.awaitWithdrawal(withdrawing, s)
 	if err != nil {
+		r.storeDown = errors.Is(withdrawing.Err(), context.DeadlineExceeded)
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(span, cancel)()
-	t, err := r.acquire(ctx, s, true)
-	if !errors.Is(err, line.ErrHeld) {
-		return t, err
-	}
-	ended := r.endDeadHolder(ctx, s)
-	if !ended {
-		return nil, err
-	}
 	return r.acquire(ctx, s, true)
-}
-
-// endDeadHolder ends the session of a dead holder that keeps others waiting, and reports whether
-// there was one. A try leaves that to the waiters in the queue, but their waits may all be too short too.
-func (r *holder) endDeadHolder(ctx context.Context, s *session.Session) bool {
-	queue, _, err := line.ReadOrder(ctx, s.Store(), r.c.Subject)
-	if err != nil {
-		return false
-	}
-	holders := queue.Entries[:queue.Holders]
-	if len(holders) == len(queue.Entries) { // without waiters, the try has checked them
-		return false
-	}
-	overdue, _ := line.Overdue(ctx, s.Store(), s.ID(), holders, queue.Conf.Limit) // none after an error
-	if len(overdue) == 0 {
-		return false
-	}
-	dead, _ := session.Challenge(ctx, s.Store(), overdue[0].Session)
-	return dead
 }
 
 // awaitWithdrawal waits until the session has left the queue, because a try would take its entry
 // for a rival's. It returns the session's current span.
 func (r *holder) awaitWithdrawal(ctx context.Context, s *session.Session) (span context.Context, err error) {
-	ctx, cancel := context.WithTimeout(ctx, r.c.Timeout.Limit)
-	defer cancel()
 	life, err := s.Life(ctx)
 	if err != nil {
 		return nil, err
