@@ -32,7 +32,8 @@
 // was paused. The same applies to Value.
 //
 // The clocks of the machines should agree. If the last run is recorded in the
-// future, the next one is due as if it had just taken place.
+// future, the next one is due as if it had just taken place. If the store's clock is ahead
+// too, the program first waits up to one interval for its own clock to be set.
 //
 // # Access rights
 //

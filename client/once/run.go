@@ -164,9 +164,10 @@ type runner struct {
 	path string
 	host string
 
-	l    *election.Leadership
-	last record
-	rev  int64 // rev of the file; 0 if it does not exist
+	l       *election.Leadership
+	last    record
+	rev     int64     // rev of the file; 0 if it does not exist
+	written time.Time // time of the file at the last read, on the store's clock
 }
 
 // lead runs the job on its schedule until ctx is done.
@@ -209,6 +210,7 @@ func (r *runner) read(ctx context.Context) error {
 	}
 	r.last = parseRecord(f.Value)
 	r.rev = f.Rev
+	r.written = f.Time
 	return nil
 }
 
@@ -273,16 +275,39 @@ func (r *runner) plan(now time.Time) *Attempt {
 	return a
 }
 
+// checkClock handles a last run that is recorded in the future, by moving it to the present.
+//
+// If the store's clock is ahead too, this machine's is probably not set yet. The job would run
+// again when it is set. So checkClock first waits for that, until the next run is certainly due.
+func (r *runner) checkClock(ctx context.Context) error {
+	began := time.Now()
+	ahead := r.last.Due.Sub(began)
+	if ahead <= clockSkew {
+		return nil
+	}
+	r.log("the clock of %s or of this machine is wrong: the last run was due in %v", r.last.Host, ahead.Round(time.Second))
+	var patience time.Duration
+	if r.written.Sub(began) > clockSkew {
+		patience = r.Schedule.Next(r.last.Due).Sub(r.last.Due)
+	}
+	for left := patience; left > 0; left = patience - time.Since(began) {
+		if err := r.sleep(ctx, time.Now().Add(min(left, clockCheck))); err != nil {
+			return err
+		}
+		if time.Until(r.last.Due) <= clockSkew || !r.last.Requested.IsZero() {
+			return nil
+		}
+	}
+	return r.save(ctx, func(f *record) {
+		f.Due = began
+		f.Tries = 0
+	})
+}
+
 // await waits until an attempt is due.
 func (r *runner) await(ctx context.Context) (*Attempt, error) {
-	if ahead := time.Until(r.last.Due); ahead > clockSkew {
-		r.log("the clock of %s or of this machine is wrong: the last run was due in %v", r.last.Host, ahead.Round(time.Second))
-		if err := r.save(ctx, func(f *record) {
-			f.Due = time.Now()
-			f.Tries = 0
-		}); err != nil {
-			return nil, err
-		}
+	if err := r.checkClock(ctx); err != nil {
+		return nil, err
 	}
 	for {
 		now := time.Now()
