@@ -262,7 +262,7 @@ func DelOp(path string) Op { return Op{Path: path, Del: true} }
 
 // Txn is a transaction. If all conditions hold, all operations are applied at one
 // rev; otherwise none are. A transaction can have up to 8 MiB, with 65,535 conditions and
-// as many operations; below level 3 only 128 of each.
+// as many operations; below level 3 only 128 of each. It can't write a path twice.
 //
 // Conditions may name files that the transaction does not write. For
 // example, a write can depend on the token of a lock.

@@ -22,7 +22,8 @@
 // # Observers
 //
 // Observe yields the current leader and every change. Observers need no session. If
-// a leader dies, Observe reports nothing until another candidate takes over.
+// a leader dies, Observe reports nothing until another candidate takes over, or the
+// cluster removes the leader, after about two minutes with the default TTL.
 // ObserveLive reports that there is no leader as soon as the leader's session has
 // expired.
 //

@@ -76,9 +76,9 @@ func leaderOf(f client.File) Leader {
 }
 
 // ObserveLive is like Observe but detects dead leaders. When a leader dies, Observe
-// yields nothing until a candidate takes over. ObserveLive reports that there is no
-// leader as soon as the leader's session has expired, and deletes the leader's
-// files.
+// yields nothing until a candidate takes over, or the cluster's sweep removes the leader.
+// ObserveLive reports that there is no leader as soon as the leader's session has
+// expired, and deletes the leader's files.
 //
 // ObserveLive polls the leader's session file. With thousands of observers, Observe
 // is cheaper.

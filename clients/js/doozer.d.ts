@@ -129,7 +129,7 @@ export interface Leader {
 }
 
 export interface LiveLeader extends Live {
-  /** Null if there is none. A leader that has died remains until another candidate takes over. */
+  /** Null if there is none. A dead leader remains until another takes over, or the cluster removes it. */
   readonly leader: Leader | null
 }
 

@@ -12,8 +12,8 @@ func TestPrometheus(t *testing.T) {
 	need.Program(t, "prometheus")
 	s := newStage(t)
 	addr := loopback.Addr(t)
-	web, _ := s.join()
-	db, _ := s.join()
+	web, stopWeb := s.join()
+	db, stopDB := s.join()
 	r := s.open("Prometheus", "10.0.0.9:9187", db)
 	s.start(r.commands[0])
 	s.run(r.commands[1])
@@ -22,6 +22,10 @@ func TestPrometheus(t *testing.T) {
 	targets := func() string { return get("http://" + addr + "/api/v1/targets") }
 	s.until(`"labels":{"instance":"`+web+`","job":"web"}`, targets)
 	s.until(`"labels":{"env":"prod","instance":"`+db+`","job":"db"}`, targets)
-	added, _ := s.join()
+	added, leave := s.join()
 	s.until(`"labels":{"instance":"`+added+`","job":"web"}`, targets)
+	stopWeb()
+	stopDB()
+	s.removeLast(leave)
+	s.until(added, s.read("etc/prometheus/web.yml"))
 }

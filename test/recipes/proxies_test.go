@@ -71,33 +71,51 @@ func TestEnvoy(t *testing.T) {
 		t.Errorf("envoy.yaml does not name %s", name)
 	}
 	s.start(r.commands[0])
-	s.until("lb_endpoints: [\n    ]", s.read(name))
+	_, stopFirst := s.join()
+	s.until("port_value", s.read(name))
 	s.run("ln " + name + " before")
-	addr, _ := s.join()
+	addr, stop := s.join()
 	host, port, _ := net.SplitHostPort(addr)
-	s.until(fmt.Sprintf("{address: %q, port_value: %s }", host, port), s.read(name))
-	if strings.Contains(s.read("before")(), host) {
+	endpoint := fmt.Sprintf("{address: %q, port_value: %s }", host, port)
+	s.until(endpoint, s.read(name))
+	if strings.Contains(s.read("before")(), endpoint) {
 		t.Error("the file was changed in place")
 	}
+	stopFirst()
+	s.removeLast(stop)
+	s.until(endpoint, s.read(name))
+}
+
+// removeLast calls leave, which removes the last instance. It waits until render has logged why
+// it keeps its file.
+func (s *stage) removeLast(leave func()) {
+	s.t.Helper()
+	warnings := func() int { return strings.Count(s.run("cat log[0-9]*"), "web has no instances") }
+	before := warnings()
+	leave()
+	cluster.Eventually(s.t, limit, "render reports the empty service", func() (bool, string) { return warnings() > before, "" })
 }
 
 // balance checks a proxy at addr, which start starts when two instances of the
 // service are registered. The proxy must send requests to a third instance as soon as
 // it is registered, and no requests to an instance that has left. An instance that
-// dies but is still registered must not cause errors.
+// dies but is still registered must not cause errors. The last instance must get requests
+// even when it is no longer registered.
 func (s *stage) balance(addr string, start func()) {
 	s.t.Helper()
 	request := func() string { return get("http://" + addr) }
 	dying := loopback.Addr(s.t)
 	kill := s.start("./server " + dying)
-	s.start("doozer registry join web " + dying + " -- sleep infinity")
+	removeDead := s.start("doozer registry join web " + dying + " -- sleep infinity")
 	first, stop := s.join()
 	s.until(dying, s.registered)
 	s.until(first, s.registered)
 	start()
 	s.until(first, request)
 	s.until(dying, request)
-	second, _ := s.join()
+	second := loopback.Addr(s.t)
+	s.start("./server " + second)
+	leave := s.start("doozer registry join web " + second + " -- sleep infinity")
 	s.until(second, request)
 	kill()
 	for range 10 {
@@ -113,4 +131,7 @@ func (s *stage) balance(addr string, start func()) {
 		}
 		return strings.Count(all, second) == 4, all
 	})
+	removeDead()
+	s.removeLast(leave)
+	s.until(second, request)
 }

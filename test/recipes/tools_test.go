@@ -20,14 +20,18 @@ func TestCoreDNS(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := s.open("CoreDNS", "internal:53 {\n", "internal:"+port+" {\n    bind "+host+"\n")
-	s.join()
+	_, stop := s.join()
 	s.start(r.commands[0])
 	s.until("web.internal", s.read("etc/coredns/hosts"))
 	s.start("coredns -conf etc/coredns/Corefile")
 	loopback.Await(t, addr)
 	lookup := s.lookup(addr, "web.internal")
 	s.until(host, lookup)
-	s.start("doozer registry join web 127.9.9.9:80 -- sleep infinity")
+	leave := s.start("doozer registry join web 127.9.9.9:80 -- sleep infinity")
+	s.until("127.9.9.9", lookup)
+	stop()
+	s.removeLast(leave)
+	s.until("127.9.9.9", s.read("etc/coredns/hosts"))
 	s.until("127.9.9.9", lookup)
 }
 

@@ -120,5 +120,5 @@ class LeaderFollower(View["Leader | None"]):
 
     @property
     def leader(self) -> Leader | None:
-        """The current leader. A dead one remains until a candidate takes over."""
+        """The current leader. A dead one remains until it is replaced or swept."""
         return self._current(decode_leader)
