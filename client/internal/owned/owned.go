@@ -310,7 +310,7 @@ func deleteOrphans(ctx context.Context, st session.Store, globs ...string) error
 			files = files[:(len(files)+2)/3]
 		}
 		for _, f := range files {
-			if err := remove(ctx, st, f.Path); err != nil && !errors.Is(err, errAlive) {
+			if err := remove(ctx, st, f.Path); recipe.StopsSweep(err) || ctx.Err() != nil {
 				return err
 			}
 		}

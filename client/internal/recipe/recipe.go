@@ -63,6 +63,10 @@ func Transient(err error) bool {
 	return client.Retryable(err) || client.Unavailable(err) || errors.Is(err, client.ErrTooLate)
 }
 
+// StopsSweep reports whether err would also meet the other files of a sweep. Any other error
+// concerns one lock or directory, and must not keep the sweep from the rest.
+func StopsSweep(err error) bool { return Transient(err) || errors.Is(err, client.ErrDenied) }
+
 // Pause waits before a retry. It returns ctx's error if ctx is done first.
 func Pause(ctx context.Context) error { return sleep.For(ctx, retryDelay) }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -48,7 +49,7 @@ func endSessions(ctx context.Context, st session.Store) {
 	suspects := tasks[suspect]{ctx: ctx, wg: &wg}
 	rounds := time.Tick(sweepInterval)
 	for {
-		for _, id := range withoutAgents(ctx, st, quietSessions(ctx, st)) {
+		for _, id := range quietSessions(ctx, st) {
 			suspects.keep(id, 2*session.MaxTTL, func() suspect { return suspect{st, id} })
 		}
 		select {
@@ -68,7 +69,7 @@ type suspect struct {
 func (s suspect) run(ctx context.Context) { _, _ = session.Challenge(ctx, s.st, s.id) }
 
 // quietSessions returns the ids of the sessions that can expire, and send no heartbeat in the
-// next quietTime.
+// next quietTime. It omits the current sessions of Redis agents.
 func quietSessions(ctx context.Context, st session.Store) (ids []string) {
 	before, _ := recipe.List(ctx, st, livestate.SessionGlob(), client.NoValues())
 	revs := make(map[string]int64, len(before))
@@ -79,15 +80,21 @@ func quietSessions(ctx context.Context, st session.Store) (ids []string) {
 		return nil
 	}
 	after, _ := recipe.List(ctx, st, livestate.SessionGlob())
+	var agents []string
 	for _, f := range after {
 		if revs[f.Path] != f.Rev || livestate.KindOf(f.Path, f.Value) != livestate.Sessions {
 			continue
 		}
-		if r, err := session.ParseRecord(f.Value); err == nil && !r.Kept() {
+		r, err := session.ParseRecord(f.Value)
+		switch {
+		case err != nil || r.Kept():
+		case strings.HasPrefix(r.Who, "redis agent "): // a group's files could name anybody's session
+			agents = append(agents, path.Base(f.Path))
+		default:
 			ids = append(ids, path.Base(f.Path))
 		}
 	}
-	return ids
+	return append(ids, withoutAgents(ctx, st, agents)...)
 }
 
 // withoutAgents returns ids without the current sessions of Redis agents, or none after an error.
@@ -117,7 +124,7 @@ func withoutAgents(ctx context.Context, st session.Store, ids []string) []string
 func deleteLeftovers(ctx context.Context, st session.Store) (more bool) {
 	w := &writeRecorder{Store: st}
 	err := errors.Join(owned.DeleteOrphans(ctx, w), line.DeleteUnused(ctx, st))
-	return w.wrote || err != nil
+	return w.wrote || recipe.Transient(err)
 }
 
 // A writeRecorder is a store for one goroutine. It records whether a transaction has succeeded.

@@ -7,10 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
@@ -53,15 +55,16 @@ func TestSweepKeeps(t *testing.T) {
 		sessiontest.Start(t, st, session.TTL(time.Minute))
 		kept := strings.Repeat("a", 32)
 		for path, value := range map[string]string{
-			session.PathOf(kept):                    `{"v":1,"ttl_ms":0}`,
-			session.PathOf(strings.Repeat("b", 32)): `{"v":1,"ttl_ms":"a user's file"}`,
-			session.PathOf(strings.Repeat("x", 32)): `{"v":1,"ttl_ms":1000}`,
-			"/session/timeout":                      "30",
-			"/lock/kept/e/" + kept + "-1":           `{"v":1}`,
-			"/lock/made/e/by-hand":                  "",
-			"/lock/run/conf":                        `{"v":1,"mode":"run","limit":1}`,
-			"/lock/run/val/1":                       `{"v":1,"state":"stopped","entry":""}`,
-			"/service/web/by-hand":                  "h:80",
+			session.PathOf(kept):                              `{"v":1,"ttl_ms":0}`,
+			session.PathOf(strings.Repeat("b", 32)):           `{"v":1,"ttl_ms":"a user's file"}`,
+			session.PathOf(strings.Repeat("x", 32)):           `{"v":1,"ttl_ms":1000}`,
+			"/session/timeout":                                "30",
+			"/lock/kept/e/" + kept + "-1":                     `{"v":1}`,
+			"/lock/door/e/" + strings.Repeat("c", 32) + "-80": "a user's file",
+			"/lock/made/e/by-hand":                            "",
+			"/lock/run/conf":                                  `{"v":1,"mode":"run","limit":1}`,
+			"/lock/run/val/1":                                 `{"v":1,"state":"stopped","entry":""}`,
+			"/service/web/by-hand":                            "h:80",
 		} {
 			st.Set(path, value)
 		}
@@ -119,16 +122,19 @@ func TestSweepWithLongTTLs(t *testing.T) {
 func TestSweepSparesAgents(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		first, second := strings.Repeat("a", 32), strings.Repeat("b", 32)
-		st.Set(session.PathOf(first), `{"v":1,"ttl_ms":5000}`)
-		st.Set(session.PathOf(second), `{"v":1,"ttl_ms":5000}`)
+		st.Set(session.PathOf(first), `{"v":1,"ttl_ms":5000,"who":"redis agent g"}`)
+		st.Set(session.PathOf(second), `{"v":1,"ttl_ms":5000,"who":"redis agent g"}`)
 		node := failover.Node{Name: "n", Session: second}
+		stranger := failover.Node{Name: "s", Session: strings.Repeat("c", 32)}
+		st.Set(session.PathOf(stranger.Session), `{"v":1,"ttl_ms":5000,"who":"cron"}`)
+		st.Set("/redis/g/node/s", string(stranger.Encode()))
 		register := failover.Register{Node: "n", Session: first}
 		st.Set("/redis/g/node/n", string(node.Encode()))
 		st.Set("/redis/g/master", string(register.Encode()))
 		startSweep(t, st, st.Client())
 		simtime.Sleep(3 * sweepInterval)
 		if left := st.Files(session.Dir + "/*"); len(left) != 2 {
-			t.Errorf("%v remain, want both sessions", left)
+			t.Errorf("%v remain, want the sessions of both agents", left)
 		}
 
 		register.Session = second
@@ -136,6 +142,62 @@ func TestSweepSparesAgents(t *testing.T) {
 		simtime.Sleep(2 * sweepInterval)
 		if left := st.Files(session.Dir + "/*"); len(left) != 1 {
 			t.Errorf("%v remain, want only the second session", left)
+		}
+	})
+}
+
+// Deleting the unused locks takes minutes, because their store is so slow.
+func TestTidyingDelaysNoExpiry(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		for i := range 100 {
+			st.Set(fmt.Sprintf("/lock/order/%d/conf", i), `{"v":1,"mode":"mutex","limit":1}`)
+		}
+		go Sweep(t.Context(), slowLocks{st.Client()}, func() bool { return true })
+		simtime.Sleep(sweepInterval + time.Second)
+		dead := session.PathOf(strings.Repeat("d", 32))
+		st.Set(dead, `{"v":1,"ttl_ms":15000}`)
+		simtime.Sleep(sweepInterval + quietTime + ttl)
+		if len(st.Files(dead)) > 0 {
+			t.Error("the dead session remains")
+		}
+		simtime.Sleep(slowWrite)
+		if n := len(st.Files("/lock/**")); n > 0 {
+			t.Errorf("%d files remain after the time of one write", n)
+		}
+	})
+}
+
+const slowWrite = 5 * time.Minute
+
+// slowLocks delays each write to a lock by slowWrite.
+type slowLocks struct{ session.Store }
+
+func (s slowLocks) Txn(ctx context.Context, t client.Txn) (int64, error) {
+	if strings.HasPrefix(t.Do[0].Path, "/lock/") && sleep.For(ctx, slowWrite) != nil {
+		return 0, ctx.Err()
+	}
+	return s.Store.Txn(ctx, t)
+}
+
+// A directory has the name of a session, so the deletion of that session's files fails.
+func TestSweepPassesOddFiles(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		odd, dead := strings.Repeat("a", 32), strings.Repeat("d", 32)
+		st.Set(session.PathOf(odd)+"/x", "")
+		st.Set("/lock/a/e/"+odd+"-1", `{"v":1}`)
+		st.Set("/lock/b/e/"+dead+"-1", `{"v":1}`)
+		st.Set("/lock/b/conf", `{"v":1,"mode":"mutex","limit":1}`)
+		for _, id := range []string{odd, dead} {
+			st.Set("/flag-seen/web/"+id+"-1", `{"v":1,"who":"a","rev":1}`)
+		}
+		c := st.Client()
+		c.Delay(time.Millisecond)
+		go Sweep(t.Context(), c, func() bool { return true })
+		simtime.Sleep(sweepInterval + time.Second)
+		for _, f := range st.Files("/**") {
+			if !strings.Contains(f.Path, odd) {
+				t.Error(f.Path, "remains")
+			}
 		}
 	})
 }
