@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/client/session/web"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
@@ -74,8 +75,8 @@ func TestCloseLeavesNothing(t *testing.T) {
 	})
 }
 
-// Programs die, and no other client waits for their locks. Other sessions that use
-// locks eventually delete the files of the dead programs. Kept locks, files created
+// Programs die, and no other client waits for their locks. The cluster's sweep
+// eventually deletes the files of the dead programs. Kept locks, files created
 // by hand, and files of live sessions remain.
 func TestDeadLeaveNothing(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
@@ -93,6 +94,7 @@ func TestDeadLeaveNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		stays := paths(st)
+		go web.Sweep(t.Context(), st.Client(), func() bool { return true })
 		for range 3 {
 			p := sessiontest.Start(t, st)
 			occupy(t, p)
@@ -121,6 +123,7 @@ func TestKilledAnywhere(t *testing.T) {
 			}
 			stays := paths(st)
 			ctx, cancel := context.WithCancel(t.Context())
+			go web.Sweep(t.Context(), st.Client(), func() bool { return true })
 			var dead sync.WaitGroup
 			for step := range 24 {
 				c := st.Client()

@@ -233,6 +233,34 @@ func TestOldFile(t *testing.T) {
 	})
 }
 
+// By the store's clock and by the last run, this machine's clock is behind.
+func TestClockBehind(t *testing.T) {
+	for _, c := range []struct {
+		behind time.Duration
+		want   string
+	}{
+		{30 * time.Minute, "a90#1"},    // it reaches the last run, like a clock that is set
+		{500_000 * time.Hour, "a80#1"}, // it stays wrong, but an hour has passed since the request
+	} {
+		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+			r := &runs{began: time.Now()}
+			st.Stamp(func() time.Time { return time.Now().Add(c.behind) })
+			rev := st.Set("/once/x", fmt.Sprintf(`{"v":1,"due":%q}`, r.began.Add(c.behind).Format(time.RFC3339)))
+			defer r.job(t, st, "a", Job{Schedule: period(time.Hour)})()
+			simtime.Sleep(20 * time.Minute)
+			if f := st.Files("/once/x")[0]; f.Rev != rev {
+				t.Errorf("the last run was replaced by %s", f.Value)
+			}
+			if _, err := Now(t.Context(), st.Client(), "x"); err != nil {
+				t.Fatal(err)
+			}
+			r.expect(t, "a20#1")
+			simtime.Sleep(80 * time.Minute)
+			r.expect(t, c.want)
+		})
+	}
+}
+
 func TestBadInput(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		p := sessiontest.Start(t, st)

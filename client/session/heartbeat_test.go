@@ -124,3 +124,21 @@ func TestOnlyRegularHeartbeatsAreDelayed(t *testing.T) {
 		}
 	})
 }
+
+// A heartbeat is applied, but the session learns of that only shortly before the deadline that
+// the heartbeat has earned.
+func TestHeartbeatFollowsLateAcknowledgment(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		c := st.Client()
+		s := open(t, c)
+		c.Fault(func(string, string) fakestore.Fault { return fakestore.LoseReply })
+		simtime.Sleep(s.Interval() + time.Second)
+		c.Fault(nil)
+		simtime.Sleep(s.TTL() * 2 / 3)
+		_, next := span(t, s)
+		simtime.Sleep(s.TTL())
+		if next.Err() != nil {
+			t.Error(context.Cause(next))
+		}
+	})
+}

@@ -74,3 +74,14 @@ func TestSweepsAreShared(t *testing.T) {
 		}
 	})
 }
+
+func TestSweepKeepsUsersFile(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		path := PathOf(randomText())
+		st.Set(path, `{"cookie":{"v":1,"ttl_ms":1000}}`)
+		_, err := Sweep(t.Context(), st.Client())
+		if err != nil || len(st.Files(path)) != 1 {
+			t.Errorf("files %v, error %v", st.Files(path), err)
+		}
+	})
+}

@@ -108,7 +108,7 @@ func (s scene) sweepForADay() {
 		"/session/" + dead:            `{"v":1,"ttl_ms":15000}`,
 		"/lock/used/e/" + dead + "-1": `{"v":1}`,
 		"/lock/used/conf":             `{"v":1,"mode":"mutex","limit":1}`,
-		"/barrier/go/" + dead + "-1":  `{"v":1}`,
+		"/barrier/go/" + dead + "-1":  `{"v":1,"count":2}`,
 	})
 	program := s.session(s.DB, session.TTL(time.Hour))
 	defer program.Close()

@@ -3,10 +3,12 @@ package boot_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -20,7 +22,9 @@ import (
 )
 
 // sweepBound is the time in which the manual lets the cluster end a session with the default TTL.
-const sweepBound = 95 * time.Second
+const sweepBound = 93 * time.Second
+
+const mutexConf = `{"v":1,"mode":"mutex","limit":1}`
 
 // addDeadHolder writes the files of a program that has died with the lock x. It returns the path
 // of the session.
@@ -98,34 +102,84 @@ func TestSweepLeavesIdleClusterAlone(t *testing.T) {
 				t.Errorf("the requests have changed from\n%s\nto\n%s", before, after)
 			}
 		}
-		if _, err := db.Set(t.Context(), session.PathOf(strings.Repeat("a", 32)), []byte(`{"v":1,"ttl_ms":0}`)); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := db.Set(t.Context(), "/service/web/"+strings.Repeat("b", 32)+"-80", []byte("a user's file")); err != nil {
-			t.Fatal(err)
+		kept := strings.Repeat("a", 32)
+		for path, value := range map[string]string{
+			session.PathOf(kept):          `{"v":1,"ttl_ms":0}`,
+			"/lock/kept/e/" + kept + "-1": `{"v":1}`,
+			"/lock/kept/conf":             mutexConf,
+			"/lock/run/conf":              `{"v":1,"mode":"run","limit":1}`,
+			"/lock/run/val/1":             `{"v":1,"state":"stopped","entry":""}`,
+			"/lock/door/conf":             "a user's file",
+			"/service/web/" + strings.Repeat("b", 32) + "-80": "a user's file",
+		} {
+			if _, err := db.Set(t.Context(), path, []byte(value)); err != nil {
+				t.Fatal(err)
+			}
 		}
 		checkIdle()
 		addDeadHolder(t, db)
 		simtime.Sleep(3 * time.Minute)
-		for f, err := range db.Walk(t.Context(), "/lock/**") {
+		for f, err := range db.Walk(t.Context(), "/lock/x/**") {
 			t.Errorf("%s remains (%v)", f.Path, err)
 		}
 		checkIdle()
 	})
 }
 
-// The last session expired between two looks of the sweep.
-func TestSweepDeletesInstancesWithoutSessions(t *testing.T) {
+// The last session ended between two looks of the sweep.
+func TestSweepDeletesFilesWithoutSessions(t *testing.T) {
 	t.Parallel()
+	for path, value := range map[string]string{
+		"/service/web/" + strings.Repeat("d", 32) + "-1": `{"v":1,"addr":"h:80"}`,
+		"/lock/order/1/conf":                             mutexConf,
+	} {
+		doozertest.Run(t, doozertest.Options{Nodes: 1}, func(t *testing.T, c *doozertest.Cluster) {
+			db := c.Client()
+			if _, err := db.Set(t.Context(), path, []byte(value)); err != nil {
+				t.Fatal(err)
+			}
+			simtime.Sleep(3 * time.Minute)
+			if _, err := db.Get(t.Context(), path); !errors.Is(err, client.ErrNotExist) {
+				t.Errorf("%s remains: %v", path, err)
+			}
+		})
+	}
+}
+
+// A program takes one lock for each order, on a slow disk. Dead sessions end in time, and the
+// files level off.
+func TestSweepKeepsUp(t *testing.T) {
+	need.Tier(t, need.Long)
+	const perSecond = 300
 	doozertest.Run(t, doozertest.Options{Nodes: 1}, func(t *testing.T, c *doozertest.Cluster) {
-		db := c.Client()
-		instance := "/service/web/" + strings.Repeat("d", 32) + "-1"
-		if _, err := db.Set(t.Context(), instance, []byte(`{"v":1,"addr":"h:80"}`)); err != nil {
+		c.Leader().SlowDisk(40 * time.Millisecond)
+		ctx, db := t.Context(), c.Client()
+		s, err := session.Open(ctx, db)
+		if err != nil {
 			t.Fatal(err)
 		}
-		simtime.Sleep(3 * time.Minute)
-		if _, err := db.Get(t.Context(), instance); !errors.Is(err, client.ErrNotExist) {
-			t.Errorf("the instance remains: %v", err)
+		defer s.Close()
+		var orders sync.WaitGroup
+		defer orders.Wait()
+		for round := range 4 {
+			dead := addDeadHolder(t, db)
+			for i := range perSecond * int(sweepBound.Seconds()) {
+				orders.Go(func() {
+					name := fmt.Sprintf("order/%d-%d", round, i)
+					if err := lock.Do(ctx, s, name, func(context.Context, *lock.Lock) error { return nil }); err != nil {
+						t.Error(err)
+					}
+				})
+				time.Sleep(time.Second / perSecond)
+			}
+			if _, err := db.Get(ctx, dead); !errors.Is(err, client.ErrNotExist) {
+				t.Errorf("round %d: the dead session remains: %v", round, err)
+			}
+			dir, err := db.Stat(ctx, "/lock/order")
+			t.Logf("round %d: %d locks", round, dir.Len)
+			if err != nil || dir.Len > 120*perSecond {
+				t.Errorf("round %d: the locks of over two minutes remain (%v)", round, err)
+			}
 		}
 	})
 }

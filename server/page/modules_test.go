@@ -68,10 +68,11 @@ func (w *world) livestate() {
 	const id = "0123456789abcdef0123456789ABCDEF"
 	paths := []string{
 		"/app/x", "/session/timeout", "/session/" + id, "/lock/a/b/conf", "/lock/a/e/" + id + "-1",
-		"/service/web/db-1", "/service/web/" + id + "-1",
+		"/service/web/db-1", "/service/web/" + strings.ToLower(id) + "-1",
 		"/sequence/n", "/redis/host", "/redis/a/master", "/queue/a/ready/x",
 	}
 	values := []string{"", "7\n", `{"v":1,"ttl_ms":1}`, `{"v":1,"mode":"mutex","limit":1}`, `{"tries":0,"ttr_ms":1}` + "\nx"}
+	values = append(values, `{"v":1,"addr":"h:1","meta":{"a":"`+strings.Repeat("x", 3000)+`"}}`)
 	for _, path := range paths {
 		for _, value := range values {
 			var got string

@@ -15,8 +15,8 @@ import (
 
 const ttl = sessiontest.TTL
 
-// record is the least that a recipe writes.
-const record = `{"v":1}`
+// record is the value of an instance.
+const record = `{"v":1,"addr":"h:80"}`
 
 // A file exists as long as its session, whatever happens to the requests.
 func TestCreate(t *testing.T) {
@@ -59,7 +59,7 @@ func TestSweep(t *testing.T) {
 		for i := range 6 {
 			st.Set(fmt.Sprintf("%s/x/%032x-1", Services, i), record)
 		}
-		st.Set(fmt.Sprintf("%s/y/%032x-1", Barriers, 1), record)
+		st.Set(fmt.Sprintf("%s/y/%032x-1", Barriers, 1), `{"v":1,"count":2}`)
 		st.Set(Services+"/x/by-hand", "")
 		p := sessiontest.Start(t, st)
 		if _, err := Create(t.Context(), p.Session, Services+"/z", []byte(record)); err != nil {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/owned"
-	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/keys"
@@ -25,16 +24,9 @@ import (
 // A program with only the documented rights deletes what a dead one with the same rights has left
 // behind. Its search is not logged as a refusal.
 func TestSweepWithFewRights(t *testing.T) {
-	hold := func(format string) func(*testing.T, *session.Session, int) string {
+	create := func(format, value string) func(*testing.T, *session.Session, int) string {
 		return func(t *testing.T, s *session.Session, n int) string {
-			held, err := lock.Acquire(t.Context(), s, fmt.Sprintf(format, n))
-			must(t, err)
-			return held.Path()
-		}
-	}
-	create := func(format string) func(*testing.T, *session.Session, int) string {
-		return func(t *testing.T, s *session.Session, n int) string {
-			f, err := owned.Create(t.Context(), s, strings.ReplaceAll(format, "%d", fmt.Sprint(n)), []byte(`{"v":1}`))
+			f, err := owned.Create(t.Context(), s, strings.ReplaceAll(format, "%d", fmt.Sprint(n)), []byte(value))
 			must(t, err)
 			return f.Path
 		}
@@ -44,20 +36,15 @@ func TestSweepWithFewRights(t *testing.T) {
 		// use creates a file for program n, and returns its path.
 		use func(t *testing.T, s *session.Session, n int) string
 	}{
-		{"lock **", hold("order%d")},
-		{"lock order/*", hold("order/%d")},
-		{"lock shop/order/**", hold("shop/order/%d/items")},
-		{"lock shop/order/*\nlock shop/user/*", func(t *testing.T, s *session.Session, n int) string {
-			first := hold("shop/order/%d")(t, s, n)
-			hold("shop/user/%d")(t, s, n)
-			return first
-		}},
-		{"session\nwrite /barrier/**", create("/barrier/round%d")},
-		{"session\nwrite /flag-seen/web/*", create("/flag-seen/web")},
+		{"session\nwrite /barrier/**", create("/barrier/round%d", `{"v":1,"count":2}`)},
+		{"session\nwrite /flag-seen/web/*", create("/flag-seen/web", `{"v":1,"who":"a","rev":1}`)},
 	} {
 		t.Run(tc.rule, func(t *testing.T) {
 			var log output.Buffer
-			o := doozertest.Options{Keys: true, Configure: func(c *boot.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) }}
+			o := doozertest.Options{Keys: true, Configure: func(c *boot.Config) {
+				c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+				c.NoSweep = true
+			}}
 			doozertest.Run(t, o, func(t *testing.T, c *doozertest.Cluster) {
 				admin := c.Client()
 				key := addIdentity(t, c, tc.rule)

@@ -66,3 +66,25 @@ it('loses a lock in a longer outage', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout', 'Date'] })
   assert.ok(!(await survives(t, 3, (node, time) => time < 8500 && problem(503, 'NO_QUORUM'))))
 })
+
+it('keeps a lock that it gets just after an outage', async (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout', 'Date'] })
+  for (let outage = 0; outage <= 45_000; outage += 1100) {
+    const end = Date.now() + outage
+    // A heartbeat that is sent during the outage is lost. The lock is free at its end.
+    const fetch = async (url, init) => {
+      const isHeartbeat = init.method === 'PUT' && String(url).includes('/v1/sessions/')
+      if (isHeartbeat && Date.now() < end) await hang(init)
+      if (String(url).includes('wait_ms')) await delay(Math.max(0, Math.min(end - Date.now(), 1000)))
+      return Response.json({ session: '1', lasts_ms: 13_500, held: Date.now() >= end, token: 1, path: '/lock/x/e/1-1' })
+    }
+    const store = new Client('http://127.0.0.1:1', { fetch, discover: false, onError() {} })
+    const lock = store.lock('x')
+    while (Date.now() < end + 15_000) {
+      t.mock.timers.tick(STEP)
+      await setImmediate()
+    }
+    assert.ok((await lock).held, `after an outage of ${outage} ms`)
+    await store.close()
+  }
+})

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import itertools
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from doozer import Client, _transport
+from doozer import Client, _session, _transport
 from doozer._client import DEFAULT_TTL
 from doozer._connection import Scope
 from doozer._session import Session
@@ -67,3 +68,30 @@ def test_heartbeat_outlasts_an_outage(
         left = LASTS * DEFAULT_TTL - timing.interval
         session._send("PUT", "/v1/sessions/1", {}, left)
         assert outage.time < left, (hung, end, reject)
+
+
+def test_lock_after_an_outage_has_time_for_a_heartbeat(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    clock = SimpleNamespace(time=0.0, outage=0.0)
+    reply = {"session": "1", "ttl_ms": 15000, "lasts_ms": 13500}
+    reply.update(held=True, path="/lock/x/e/1-1")
+
+    def send(_: object, request: Any, *args: object) -> Any:
+        if request.path == "/v1/locks/x":
+            clock.time = clock.outage
+        return SimpleNamespace(json=lambda: reply)
+
+    monkeypatch.setattr(_transport.Transport, "send", send)
+    monkeypatch.setattr(_session, "now", lambda: clock.time)
+    monkeypatch.setattr(_session, "spawn", lambda *_: None)
+    monkeypatch.setattr(Session, "close", lambda _: None)
+    monkeypatch.setattr(Scope, "sleep", lambda *_: None)
+    for tenths in range(int(30 * DEFAULT_TTL) + 1):
+        clock.time, clock.outage = 0.0, tenths / 10
+        with Client("127.0.0.1:1", discover=False) as client:
+            client._sessions.get().transport.reached = True
+            lock = client.lock("x")
+            assert lock.acquire()
+            clock.time += DEFAULT_TTL / 4
+            assert lock.held(), clock.outage

@@ -118,9 +118,8 @@ func lockAndRegister(s *site) {
 	}))
 }
 
-// killProgram leaves the files of a dead program to the application's sweep.
+// killProgram leaves the files of a dead program to the cluster's sweep.
 func killProgram(s *site) {
-	lockAndRegister(s) // only users of locks sweep them
 	db := s.connect(appKey)
 	victim, err := session.Open(s.t.Context(), db, session.Anonymous())
 	s.must(err)

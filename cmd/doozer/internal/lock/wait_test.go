@@ -9,13 +9,21 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/client/session/web"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
+	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/timing"
 )
 
 // waitFor waits as "doozer lock x --wait" does. It returns the time that this took.
@@ -58,7 +66,7 @@ func TestWaitPassesDeadHolderWithLongTTL(t *testing.T) {
 	})
 }
 
-// Each wait runs out while the next one is in the queue. No sweep begins that soon.
+// Each wait runs out while the next one is in the queue. So only the sweep ends the holder.
 func TestOverlappingWaitsPassDeadHolder(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		dead := sessiontest.Start(t, st, session.TTL(6*time.Second))
@@ -66,9 +74,10 @@ func TestOverlappingWaitsPassDeadHolder(t *testing.T) {
 			t.Fatal(err)
 		}
 		dead.Client.Cut()
+		go web.Sweep(t.Context(), st.Client(), func() bool { return true })
 		var acquired atomic.Int64
 		var jobs sync.WaitGroup
-		for range 15 {
+		for range 25 {
 			p := sessiontest.Start(t, st)
 			jobs.Go(func() {
 				defer p.Close()
@@ -79,7 +88,7 @@ func TestOverlappingWaitsPassDeadHolder(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		if acquired.Load() == 0 {
-			t.Error("after more than twice the holder's TTL, no job has got the lock")
+			t.Error("after a round of the sweep, no job has got the lock")
 		}
 		jobs.Wait()
 	})
@@ -185,6 +194,89 @@ func TestShortWaitGetsFreeLock(t *testing.T) {
 			p.Client.Delay(delay)
 			if _, err := waitFor(t, p, wait); err != nil {
 				t.Errorf("wait of %v: %v", wait, err)
+			}
+		})
+	}
+}
+
+func TestWaitEndsBehindDeadHolderAndWaiter(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		addDeadHolder(t, st)
+		go lock.Acquire(t.Context(), sessiontest.Start(t, st).Session, "x")
+		synctest.Wait()
+		took, err := waitFor(t, sessiontest.Start(t, st), time.Second)
+		if fmt.Sprint(err) != "not acquired within 1s" || took > 2*time.Second {
+			t.Errorf("after %v: %v", took, err)
+		}
+	})
+}
+
+// The withdrawal and the closing of the session share one timeout.
+func TestWaitEndsAtFrozenNode(t *testing.T) {
+	// The real verb handles signals, which is impossible in simulated time.
+	register := func(env *cli.Env, root *cobra.Command) {
+		r := &holder{c: &command{env}, ttl: session.DefaultTTL, wait: 3 * time.Second}
+		r.acquire = func(ctx context.Context, s *session.Session, _ bool) (turn, error) { return lock.Acquire(ctx, s, "x") }
+		env.Add(root, cli.Verb{Use: "queue-up", Run: func(ctx context.Context, _ *cobra.Command, _ []string) error {
+			return r.withSession(ctx, nil, func(_ *client.Client, s *session.Session) error {
+				_, err := r.awaitTurn(ctx, s)
+				return err
+			})
+		}})
+	}
+	clitest.Of(register).OnCluster(t, doozertest.Options{Nodes: 1}, func(t *testing.T, n *clitest.Node) {
+		n.Write(t, "/lock/x/e/by-hand", "")
+		time.AfterFunc(time.Second, n.Cluster.Leader().Freeze)
+		defer n.Cluster.Heal()
+		began := time.Now()
+		inv := n.Do("", "queue-up")
+		if took := time.Since(began); inv.Status != cli.StatusNotAcquired || took > 9*time.Second {
+			t.Errorf("after %v: status %d", took, inv.Status)
+		}
+	})
+}
+
+// lateHeartbeats withholds the responses to regular heartbeats until a time.
+type lateHeartbeats struct {
+	session.Store
+	until time.Time
+}
+
+func (s *lateHeartbeats) Txn(ctx context.Context, t client.Txn) (int64, error) {
+	rev, err := s.Store.Txn(ctx, t)
+	if t.MaxDelay > 0 {
+		time.Sleep(time.Until(s.until))
+	}
+	return rev, err
+}
+
+// A waiter gets the lock just after an outage. Its guard must have no reason to stop the command.
+func TestTurnAfterOutageLasts(t *testing.T) {
+	const ttl = session.DefaultTTL
+	step := time.Duration(need.Size(1100, 100)) * time.Millisecond
+	for length := time.Duration(0); length <= 3*ttl; length += step {
+		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+			const holder = "/lock/x/e/by-hand"
+			st.Set(holder, "")
+			late := &lateHeartbeats{Store: st.Client(), until: time.Now().Add(length + 500*time.Millisecond)}
+			s, err := session.Open(t.Context(), late, session.Guarded())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer s.Close()
+			time.AfterFunc(length, func() { st.Del(holder) })
+			lk, err := lock.Acquire(t.Context(), s, "x")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if held, err := runner.AwaitMargin(t.Context(), s, lk); !held {
+				t.Fatalf("outage of %v: the lock was lost at once (%v)", length, err)
+			}
+			for range 100 {
+				if left := lk.Deadline() - s.Now(); left <= timing.Guarded(ttl).Term {
+					t.Fatalf("outage of %v: only %v are left", length, left)
+				}
+				time.Sleep(ttl / 100)
 			}
 		})
 	}
