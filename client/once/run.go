@@ -275,7 +275,7 @@ func (r *runner) plan(now time.Time) *Attempt {
 	return a
 }
 
-// checkClock handles a last run that is recorded in the future, by moving it to the present.
+// checkClock handles a last run that is recorded in the future, by dating it back to now.
 //
 // If the store's clock is ahead too, this machine's is probably not set yet. The job would run
 // again when it is set. So checkClock first waits for that, until the next run is certainly due.

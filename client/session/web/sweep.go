@@ -22,7 +22,7 @@ import (
 // rule of session.Challenge, and deletes the files that they have left behind. It returns when
 // ctx is done, or when due reports false and no such files remain.
 //
-// Sessions end on a goroutine of their own, so no number of files delays that. Errors are ignored,
+// Sessions end on a separate goroutine, so no number of files delays that. Errors are ignored,
 // because the next round tries again.
 func Sweep(ctx context.Context, st session.Store, due func() bool) {
 	var wg sync.WaitGroup
