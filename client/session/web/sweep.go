@@ -5,7 +5,9 @@ import (
 	"errors"
 	"path"
 	"slices"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/owned"
@@ -20,22 +22,41 @@ import (
 // rule of session.Challenge, and deletes the files that they have left behind. It returns when
 // ctx is done, or when due reports false and no such files remain.
 //
-// Unlike session.Sweep, a round doesn't wait for its verdicts. So a session with a TTL of an hour
-// delays the end of no other. Errors are ignored, because the next round tries again.
+// Sessions end on a separate goroutine, so no number of files delays that. Errors are ignored,
+// because the next round tries again.
 func Sweep(ctx context.Context, st session.Store, due func() bool) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	suspects := tasks[suspect]{ctx: ctx, wg: &wg}
+	wg.Go(func() { endSessions(ctx, st) })
+	rounds := time.Tick(sweepInterval)
 	for more := false; more || due(); {
-		for _, id := range withoutAgents(ctx, st, quietSessions(ctx, st)) {
-			suspects.keep(id, 2*session.MaxTTL, func() suspect { return suspect{st, id} })
-		}
-		if sleep.For(ctx, sweepInterval-quietTime) != nil {
+		select {
+		case <-rounds:
+			more = deleteLeftovers(ctx, st)
+		case <-ctx.Done():
 			return
 		}
-		more = deleteLeftovers(ctx, st)
+	}
+}
+
+// endSessions ends expired sessions until ctx is done. Unlike in session.Sweep, a round doesn't
+// wait for its verdicts. So a session with a TTL of an hour delays the end of no other.
+func endSessions(ctx context.Context, st session.Store) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	suspects := tasks[suspect]{ctx: ctx, wg: &wg}
+	rounds := time.Tick(sweepInterval)
+	for {
+		for _, id := range quietSessions(ctx, st) {
+			suspects.keep(id, 2*session.MaxTTL, func() suspect { return suspect{st, id} })
+		}
+		select {
+		case <-rounds:
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 
@@ -48,7 +69,7 @@ type suspect struct {
 func (s suspect) run(ctx context.Context) { _, _ = session.Challenge(ctx, s.st, s.id) }
 
 // quietSessions returns the ids of the sessions that can expire, and send no heartbeat in the
-// next quietTime.
+// next quietTime. It omits the current sessions of Redis agents.
 func quietSessions(ctx context.Context, st session.Store) (ids []string) {
 	before, _ := recipe.List(ctx, st, livestate.SessionGlob(), client.NoValues())
 	revs := make(map[string]int64, len(before))
@@ -59,15 +80,21 @@ func quietSessions(ctx context.Context, st session.Store) (ids []string) {
 		return nil
 	}
 	after, _ := recipe.List(ctx, st, livestate.SessionGlob())
+	var agents []string
 	for _, f := range after {
 		if revs[f.Path] != f.Rev || livestate.KindOf(f.Path, f.Value) != livestate.Sessions {
 			continue
 		}
-		if r, err := session.ParseRecord(f.Value); err == nil && !r.Kept() {
+		r, err := session.ParseRecord(f.Value)
+		switch {
+		case err != nil || r.Kept():
+		case strings.HasPrefix(r.Who, "redis agent "): // a group's files could name anybody's session
+			agents = append(agents, path.Base(f.Path))
+		default:
 			ids = append(ids, path.Base(f.Path))
 		}
 	}
-	return ids
+	return append(ids, withoutAgents(ctx, st, agents)...)
 }
 
 // withoutAgents returns ids without the current sessions of Redis agents, or none after an error.
@@ -96,8 +123,8 @@ func withoutAgents(ctx context.Context, st session.Store, ids []string) []string
 // Instances of services go a third at a time.
 func deleteLeftovers(ctx context.Context, st session.Store) (more bool) {
 	w := &writeRecorder{Store: st}
-	err := errors.Join(line.DeleteUnused(ctx, st), owned.DeleteOrphans(ctx, w))
-	return w.wrote || err != nil
+	err := errors.Join(owned.DeleteOrphans(ctx, w), line.DeleteUnused(ctx, st))
+	return w.wrote || recipe.Transient(err)
 }
 
 // A writeRecorder is a store for one goroutine. It records whether a transaction has succeeded.
