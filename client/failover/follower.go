@@ -151,7 +151,9 @@ func (f *Follower) watch() {
 // rebuild builds the view from the files and wakes the waiters. f.mu is held.
 func (f *Follower) rebuild() {
 	rev := f.view.Rev
+	named := make(map[string]bool)
 	f.view = build(f.paths, f.files, func(id string) (bool, time.Time) {
+		named[id] = true
 		s := f.sessions[id]
 		if s == nil || !s.known {
 			return id != "", time.Time{}
@@ -159,21 +161,14 @@ func (f *Follower) rebuild() {
 		return s.alive, s.lastHeartbeat
 	})
 	f.view.Rev = max(f.view.Rev, rev)
-	f.followSessions()
+	delete(named, "")
+	f.followSessions(named)
 	f.changed.Notify()
 }
 
-// followSessions follows exactly the sessions that the view names. f.mu is held.
-func (f *Follower) followSessions() {
-	want := make(map[string]bool)
-	if id := f.view.Register.Session; id != "" {
-		want[id] = true
-	}
-	for _, n := range slices.Concat(f.view.Nodes, f.view.Waiting) {
-		if n.Session != "" {
-			want[n.Session] = true
-		}
-	}
+// followSessions follows exactly the sessions in want. That must include the dead ones that the
+// view omits, because an unknown session counts as alive. f.mu is held.
+func (f *Follower) followSessions(want map[string]bool) {
 	for id, s := range maps.All(f.sessions) {
 		if !want[id] {
 			s.stop()

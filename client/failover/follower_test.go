@@ -96,6 +96,27 @@ func TestFollowerBids(t *testing.T) {
 	})
 }
 
+// The view omits agents that died before they joined. It must not keep discovering them.
+func TestFollowerRemembersTheDead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := fakestore.New()
+		p := Paths("g")
+		st.Set(p.Stat("a"), string(Stat{Session: "gone"}.Encode()))
+		f, err := Follow(t.Context(), st.Client(), "g")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		synctest.Wait()
+		before := st.Count().Gets
+		st.Set(p.Conf(), string(DefaultConf().Encode()))
+		synctest.Wait()
+		if reads := st.Count().Gets - before; reads > 0 {
+			t.Errorf("a change of another file causes %d reads of the session", reads)
+		}
+	})
+}
+
 func awaitView(t *testing.T, f *Follower, ok func(View) bool) View {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
