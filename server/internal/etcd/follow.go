@@ -22,9 +22,14 @@ import (
 func (ws *watchStream) follow(ctx context.Context, w *watch) {
 	tick := time.NewTicker(advanceEvery)
 	defer tick.Stop()
+	checked := time.Now()
 	for ctx.Err() == nil {
 		ws.mu.Lock()
 		err := ws.advance(ctx, w)
+		if err == nil && time.Since(checked) >= checkRightsEvery {
+			checked = time.Now()
+			err = mayRead(ws.gate.Permit(ws.ctx), w.keys)
+		}
 		if err != nil {
 			ws.broken(w, err)
 		}

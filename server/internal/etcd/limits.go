@@ -88,6 +88,9 @@ const (
 	probeEvery = 250 * time.Millisecond
 	// advanceEvery is the interval at which a quiet watch records that it has missed nothing.
 	advanceEvery = time.Second
+	// checkRightsEvery is the time within which a quiet watch ends after its caller has lost the
+	// right to it. Each response checks that right too.
+	checkRightsEvery = 30 * time.Second
 	// outageAfter is the number of election timeouts without a majority that counts as an
 	// outage.
 	outageAfter = 2
