@@ -25,7 +25,7 @@ func (p Permit) checkSession(conds *conditions, op *store.Op) *store.Error {
 	case session == "":
 	case session != op.Path:
 		f := p.state.FileAt(session)
-		if p.isForeign(f) && webOwner(f.Value) != p.who {
+		if f.Author != "" && f.Author != p.who && webOwner(f.Value) != p.who {
 			return p.denied("name an entry after the session of another identity", op.Path)
 		}
 	case webOwner(op.Value) != "":

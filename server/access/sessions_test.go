@@ -47,6 +47,7 @@ func TestSessionKeepsAuthor(t *testing.T) {
 		{rule: "session", path: "/session/OWN", rev: 10, value: `{"v":1,"ttl_ms":1000,"by":"cron"}`},
 
 		{rule: "lock x", path: "/lock/x/e/NEW-1", needsLatest: true},
+		{rule: "lock x", path: "/lock/x/e/FORGOTTEN-1", needsLatest: true}, // its owner may have been paused
 		{rule: "lock x", path: "/lock/x/e/OWN-1"},
 		{rule: "lock x", path: "/lock/x/e/WEB-1"},
 		{rule: "lock x", path: "/lock/x/e/by-hand"},
