@@ -80,14 +80,18 @@ func (c *call) guardService(dir string, d time.Duration) *guard {
 // guardServicesOf guards the services that a session has joined, until after the
 // session would expire without another heartbeat.
 func (c *call) guardServicesOf(f *sessionFile) {
+	var wg sync.WaitGroup // reads in a row could make a heartbeat time out
 	for _, instance := range f.Instances {
-		if !c.mayGuard(instance) {
-			continue
-		}
-		if g := c.guardService(path.Dir(instance), 2*f.TTL()+linger); g != nil {
-			g.Represent(c.Session, f.TTL())
-		}
+		wg.Go(func() {
+			if !c.mayGuard(instance) {
+				return
+			}
+			if g := c.guardService(path.Dir(instance), 2*f.TTL()+linger); g != nil {
+				g.Represent(c.Session, f.TTL())
+			}
+		})
 	}
+	wg.Wait()
 }
 
 // mayGuard reports whether an instance is the caller's. Only the first heartbeat at this node
