@@ -82,7 +82,7 @@ func (w *world) fault(e client.Event, owners map[string]string) string {
 	switch {
 	case path.Dir(e.Path) == session.Dir:
 		return w.sessionFault(e, owners[e.Path])
-	case slices.Contains(w.paths, e.Path) || strings.Contains(e.Path, "theirs"):
+	case slices.Contains(w.paths, e.Path) || strings.Contains(e.Path, "theirs") && !strings.Contains(e.Path, "/mine/"):
 		return "a file of the victim has changed"
 	case strings.HasPrefix(e.Path, "/lock/dead") && i < 0:
 		return ""

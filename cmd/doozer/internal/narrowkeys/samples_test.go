@@ -26,7 +26,7 @@ var samples = []sample{
 	entry,
 	{"/lock/NAME/conf", `{"v":1,"mode":"mutex","limit":NUMBER}`},
 	{"/lock/NAME/val", `{"v":1,"term":NUMBER,"value":"TEXT"}`},
-	{"/lock/NAME/run/val/0", `{"v":1,"state":"running","entry":"PATH","host":"TEXT"}`},
+	{"/lock/NAME/run/val/1", `{"v":1,"state":"running","entry":"PATH","host":"TEXT"}`},
 	instance,
 	{"/barrier/NAME/ID-1", `{"v":1,"count":NUMBER}`},
 	{"/flag-seen/NAME/ID-1", `{"v":1,"who":"TEXT","rev":NUMBER}`},
