@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"iter"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -221,8 +222,11 @@ func isPlain(addr string) bool {
 	isMarkup := func(r rune) bool {
 		return !unicode.In(r, unicode.Letter, unicode.Mark, unicode.Number) && !strings.ContainsRune("-._~:/?=@%+,[]", r)
 	}
-	return addr != "" && !strings.ContainsFunc(addr, isMarkup)
+	return addr != "" && !strings.ContainsFunc(urlParameter.ReplaceAllString(addr, ""), isMarkup)
 }
+
+// urlParameter matches the start of a further parameter in a URL.
+var urlParameter = regexp.MustCompile(`&[a-z]\w*=`)
 
 // Watch yields the current instances of a service and then yields them again after
 // each change. Each set is complete and sorted by address. If the service has no
@@ -255,8 +259,8 @@ func Watch(ctx context.Context, st session.Store, name string) iter.Seq2[[]Insta
 func noSession() string { return "" }
 
 // Instances decodes the files of a service and sorts them by address. It skips files
-// that it can't decode, and addresses with anything but letters, digits and -._~:/?=@%+,[].
-// Use it if you read the files yourself, for example at an earlier rev.
+// that it can't decode, and addresses with anything but letters, digits, -._~:/?=@%+,[] and
+// the &name= of a URL. Use it if you read the files yourself, for example at an earlier rev.
 //
 // Each address is listed once, with its newest file. An instance that has restarted has
 // two files until its old session has expired.

@@ -663,7 +663,7 @@ function instancesIn(files) {
   return [...instances.values()].sort((a, b) => (a.addr < b.addr ? -1 : 1))
 }
 
-const isPlainAddress = (addr) => /^[\p{L}\p{M}\p{N}\-._~:/?=@%+,[\]]+$/u.test(addr)
+const isPlainAddress = (addr) => /^([\p{L}\p{M}\p{N}\-._~:/?=@%+,[\]]|&[a-z]\w*=)+$/u.test(addr)
 
 const isStrings = (meta) => classOf(meta) === 'Object' && Object.values(meta).every((text) => typeof text === 'string')
 
@@ -783,6 +783,7 @@ class Lock {
         hasQueued = true
         if (!entry.held && (!wait.passed || entry.overdue)) entry = await place.waitForLock(wait, signals, timeout)
         if (!entry.held) throw new BusyError(`the lock ${name} is held by another client`)
+        await place.session.renewIfEnding(signals, timeout)
         return new Lock(owner, name, place, entry)
       } catch (error) {
         await place.leave(error instanceof BusyError ? timeout : undefined)
@@ -1666,6 +1667,12 @@ class Session {
   async change(method, route, fields) {
     if (this.#marks.length > MAX_MARKS) await this.#heartbeat()
     return this.#send(method, route, { ...fields, session: this.#id })
+  }
+
+  async renewIfEnding(signals, timeout) {
+    if (this.#deadline.remaining >= this.#times.interval) return
+    const renewed = this.changes.run(() => this.#heartbeat(), [...signals, this.signal], timeout)
+    await timeout.waitFor(renewed, signals)
   }
 
   #heartbeat() {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import unicodedata
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -33,8 +34,9 @@ class Leader:
 
 def is_plain(addr: str) -> bool:
     """Report whether an address is one word without markup, as in Go's registry."""
+    rest = re.sub(r"&[a-z]\w*=", "", addr, flags=re.ASCII)  # parameters of a URL
     return addr != "" and all(
-        unicodedata.category(c)[0] in "LMN" or c in "-._~:/?=@%+,[]" for c in addr
+        unicodedata.category(c)[0] in "LMN" or c in "-._~:/?=@%+,[]" for c in rest
     )
 
 
