@@ -166,7 +166,7 @@ func (f *Follower) rebuild() {
 	f.changed.Notify()
 }
 
-// followSessions follows exactly the sessions in want. That must include the dead ones that the
+// followSessions follows exactly the sessions in want. It must include dead sessions that the
 // view omits, because an unknown session counts as alive. f.mu is held.
 func (f *Follower) followSessions(want map[string]bool) {
 	for id, s := range maps.All(f.sessions) {

@@ -45,8 +45,8 @@ func (p Permit) NeedsLatest(c *store.Command) bool {
 	})
 }
 
-// sessionUsedBy returns the path of the session that op writes, or that the entry which op writes is
-// named after. It returns "" if there is none, or if the caller has all rights to that session.
+// sessionUsedBy returns the path of the session that op writes. For an entry, it returns the session
+// in its name. The result is "" for other files, and if the caller has all rights to the session.
 func (p Permit) sessionUsedBy(op *store.Op) string {
 	if p.level != byRule || p.state == nil || op.Del {
 		return ""
@@ -61,7 +61,7 @@ func (p Permit) sessionUsedBy(op *store.Op) string {
 	return session
 }
 
-// isForeign reports whether a session, which may have ended, can belong to another identity.
+// isForeign reports whether a current or former session may belong to another identity.
 func (p Permit) isForeign(session File) bool {
 	if session.Author == "" {
 		return session.HasFiles

@@ -134,7 +134,7 @@ func (w *world) forgeWebSession(k *key) {
 	w.send(k, pick(w, "PUT", "DELETE")+" /v1/sessions/"+id, nil)
 }
 
-// revive replaces a session of the victim by one that never expires.
+// revive replaces a session of the victim by a kept session.
 func (w *world) revive(k *key) {
 	s := plainSession.fill("ID", pick(w, slices.Concat(w.dead, w.living)...), "TTL", "0")
 	w.change(k, client.DelOp(s.path))
