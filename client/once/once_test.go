@@ -245,10 +245,10 @@ func TestClockBehind(t *testing.T) {
 		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 			r := &runs{began: time.Now()}
 			st.Stamp(func() time.Time { return time.Now().Add(c.behind) })
-			rev := st.Set("/once/x", fmt.Sprintf(`{"v":1,"due":%q}`, r.began.Add(c.behind).Format(time.RFC3339)))
+			st.Set("/once/x", fmt.Sprintf(`{"v":1,"due":%q}`, r.began.Add(c.behind).Format(time.RFC3339)))
 			defer r.job(t, st, "a", Job{Schedule: period(time.Hour)})()
 			simtime.Sleep(20 * time.Minute)
-			if f := st.Files("/once/x")[0]; f.Rev != rev {
+			if f := st.Files("/once/x")[0]; !parseRecord(f.Value).Due.Equal(r.began.Add(c.behind)) {
 				t.Errorf("the last run was replaced by %s", f.Value)
 			}
 			if _, err := Now(t.Context(), st.Client(), "x"); err != nil {
@@ -259,6 +259,21 @@ func TestClockBehind(t *testing.T) {
 			r.expect(t, c.want)
 		})
 	}
+}
+
+// All clocks were ahead during the last run, and the store's time never goes back.
+func TestRestartsDoNotProlongWaitForClock(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		r := &runs{began: time.Now()}
+		st.Stamp(func() time.Time { return r.began.AddDate(100, 0, 0) })
+		st.Set("/once/x", `{"v":1,"due":"2099-01-02T15:04:05Z"}`)
+		for range 5 {
+			stop := r.job(t, st, "a", Job{Schedule: period(time.Hour)})
+			time.Sleep(25 * time.Minute)
+			stop()
+		}
+		r.expect(t, "a60#1 a120#1")
+	})
 }
 
 func TestBadInput(t *testing.T) {

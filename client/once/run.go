@@ -286,22 +286,38 @@ func (r *runner) checkClock(ctx context.Context) error {
 		return nil
 	}
 	r.log("the clock of %s or of this machine is wrong: the last run was due in %v", r.last.Host, ahead.Round(time.Second))
-	var patience time.Duration
 	if r.written.Sub(began) > clockSkew {
-		patience = r.Schedule.Next(r.last.Due).Sub(r.last.Due)
-	}
-	for left := patience; left > 0; left = patience - time.Since(began) {
-		if err := r.sleep(ctx, time.Now().Add(min(left, clockCheck))); err != nil {
+		var err error
+		began, err = r.awaitClock(ctx)
+		if err != nil || !r.blockedByClock() {
 			return err
-		}
-		if time.Until(r.last.Due) <= clockSkew || !r.last.Requested.IsZero() {
-			return nil
 		}
 	}
 	return r.save(ctx, func(f *record) {
 		f.Due = began
 		f.Tries = 0
 	})
+}
+
+// blockedByClock reports whether the last run is in the future, and no run is requested.
+func (r *runner) blockedByClock() bool {
+	return time.Until(r.last.Due) > clockSkew && r.last.Requested.IsZero()
+}
+
+// awaitClock waits up to one interval for the clock to be set, and returns when that interval
+// began. It records the end in Next, so that a restart doesn't prolong the wait.
+func (r *runner) awaitClock(ctx context.Context) (began time.Time, err error) {
+	interval := r.Schedule.Next(r.last.Due).Sub(r.last.Due)
+	left := interval
+	if next := r.last.Next; !next.IsZero() && next.Before(r.last.Due) {
+		left = min(left, time.Until(next))
+	}
+	end := time.Now().Add(left)
+	err = r.save(ctx, func(f *record) { f.Next = end })
+	for err == nil && r.blockedByClock() && time.Until(end) > 0 {
+		err = r.sleep(ctx, time.Now().Add(min(time.Until(end), clockCheck)))
+	}
+	return end.Add(-interval), err
 }
 
 // await waits until an attempt is due.
