@@ -16,7 +16,7 @@ const (
 	// withdrawalPoll is the time between two looks for an entry that is being withdrawn.
 	withdrawalPoll = 20 * time.Millisecond
 	// withdrawalTimeout limits a withdrawal, as the same time limits the closing of a session.
-	// After it, the store counts as down.
+	// After it, the store counts as down. A --timeout on the command line replaces it.
 	withdrawalTimeout = 5 * time.Second
 )
 
@@ -63,7 +63,11 @@ func (r *holder) notAcquired() error {
 // it is dead, and the wait may be shorter. If only programs that seem dead are in the way, the try
 // takes the rest of that time. An outage ends it at the session's deadline.
 func (r *holder) lastTry(ctx context.Context, s *session.Session) (turn, error) {
-	withdrawing, stop := context.WithTimeout(ctx, withdrawalTimeout)
+	limit := withdrawalTimeout
+	if r.c.Timeout.Given {
+		limit = r.c.Timeout.Limit
+	}
+	withdrawing, stop := context.WithTimeout(ctx, limit)
 	defer stop()
 	span, err := r.awaitWithdrawal(withdrawing, s)
 	if err != nil {

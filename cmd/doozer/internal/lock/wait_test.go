@@ -236,6 +236,19 @@ func TestWaitEndsAtFrozenNode(t *testing.T) {
 	})
 }
 
+func TestTimeoutLimitsWithdrawal(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		p := sessiontest.Start(t, st)
+		p.Client.Cut()
+		r := &holder{c: &command{&cli.Env{Timeout: cli.TimeoutFlag{Limit: time.Second, Given: true}}}}
+		began := time.Now()
+		_, err := r.lastTry(t.Context(), p.Session)
+		if took := time.Since(began); err == nil || took != time.Second {
+			t.Errorf("after %v: %v", took, err)
+		}
+	})
+}
+
 // lateHeartbeats withholds the responses to regular heartbeats until a time.
 type lateHeartbeats struct {
 	session.Store
