@@ -27,6 +27,8 @@ type program struct {
 	link *link
 	stop context.CancelFunc
 	dead atomic.Bool
+	// tries counts the calls of lock.Try that have not returned.
+	tries atomic.Int64
 
 	mu    sync.Mutex
 	waits []context.CancelFunc // end the calls of a Go program; guarded by mu
@@ -118,7 +120,7 @@ func (p *program) goTurn(ctx context.Context, s *session.Session, t turn) {
 	campaign, acquire := election.Campaign, lock.Acquire
 	report := p.report
 	if p.w.oneIn(10) {
-		campaign, acquire = election.Try, lock.Try
+		campaign, acquire = election.Try, p.try
 		report = func(context.Context, error) {}
 	}
 	if p.w.kind == leadership {
@@ -140,6 +142,12 @@ func (p *program) goTurn(ctx context.Context, s *session.Session, t turn) {
 	if err == nil {
 		p.workAndRelease(ctx, &hold{owner: p, token: lk.Token(), shared: t.shared, valid: lk.Valid}, lk.Release)
 	}
+}
+
+func (p *program) try(ctx context.Context, s *session.Session, name string, opts ...lock.Option) (*lock.Lock, error) {
+	p.tries.Add(1)
+	defer p.tries.Add(-1)
+	return lock.Try(ctx, s, name, opts...)
 }
 
 // workAndRelease is the end of a turn in Go.

@@ -47,7 +47,9 @@ func (j *judge) checkWaiter(e entry, older []entry) {
 	ahead := slices.DeleteFunc(slices.Clone(older), func(a entry) bool { return a.shared && e.shared })
 	switch {
 	case !w.free.IsZero():
-		if !j.granted[e.token] && time.Since(w.free) > maxWakeUp {
+		// Try waits until a silent holder expires, even if another slot of a semaphore becomes free.
+		trying := j.limit > 1 && p.tries.Load() > 0
+		if !j.granted[e.token] && !trying && time.Since(w.free) > maxWakeUp {
 			j.violated(takeover, "waiter %d (HTTP: %t) has not woken", e.token, p.http)
 		}
 	case len(ahead) < j.limit:
