@@ -180,19 +180,26 @@ func announced(lis net.Listener, announce string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// await repeats fn while the store can't be reached. It returns nil if ctx is done
-// first.
+// await repeats fn while the store can't be reached, or the group does not exist. It
+// returns nil if ctx is done first.
 func await(ctx context.Context, log *slog.Logger, fn func() error) error {
-	for logged := false; ; logged = true {
+	logged := ""
+	for {
 		err := fn()
-		away := errors.Is(err, client.ErrUnreachable) || errors.Is(err, client.ErrNoQuorum) || errors.Is(err, context.DeadlineExceeded)
+		var why string
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return nil
-		case !away:
+		case errors.Is(err, failover.ErrNoGroup):
+			why = "waiting for 'doozer redis init'"
+		case errors.Is(err, client.ErrUnreachable), errors.Is(err, client.ErrNoQuorum), errors.Is(err, context.DeadlineExceeded):
+			why = "waiting for the store"
+		default:
 			return err
-		case !logged:
-			log.Warn("waiting for the store", "err", err)
+		}
+		if why != logged {
+			log.Warn(why, "err", err)
+			logged = why
 		}
 		_ = sleep.For(ctx, storePause)
 	}

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -199,6 +201,42 @@ func TestStoreComesLater(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
+}
+
+// TestGroupComesLater checks that an agent waits for its group, says so, and is not ready meanwhile.
+func TestGroupComesLater(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t, redistest.Fence)
+	store := fakestore.New()
+	log, err := os.Create(t.TempDir() + "/log")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	cfg := Config{
+		Agents: []agent.Config{{Group: "g", Name: "n1", Redis: s.Addr, Dir: t.TempDir()}},
+		Open:   open(store), Web: listen(t), Logger: slog.New(slog.NewTextHandler(log, nil)),
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- Run(t.Context(), cfg) }()
+	t.Cleanup(func() { <-ended })
+	ready := func(path string) bool {
+		res, err := http.Get("http://" + cfg.Web.Addr().String() + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		res.Body.Close()
+		return res.StatusCode == http.StatusOK
+	}
+	poll.Until(t, "the agent logs for what it waits", func() bool {
+		if ready("/read") || ready("/health") {
+			t.Fatal("the agent is ready without a group")
+		}
+		text, _ := os.ReadFile(log.Name())
+		return strings.Contains(string(text), "waiting for 'doozer redis init'")
+	})
+	config(t, store, "g", s)
+	poll.Until(t, "the agent is ready", func() bool { return ready("/read") })
 }
 
 // replaceableStore fails like a client whose nodes now belong to another cluster.
