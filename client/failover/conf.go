@@ -40,7 +40,7 @@ type Conf struct {
 	// bid, for the other nodes whose agents are alive.
 	BidMs int64 `json:"bid_ms"`
 	// HangMs is the time in milliseconds after which a master that does not respond
-	// is killed, so that another node can take over. It is killed only if another
+	// is replaced, and killed if possible. That happens only if another
 	// node has its data. Otherwise the group waits for it.
 	HangMs int64 `json:"hang_ms"`
 	// FlapMs is the minimum time in milliseconds between automatic failovers. It

@@ -35,12 +35,15 @@ func (e *election) shareOrigins() {
 
 // complete reports whether a bid is of the last master, and provably has its last write.
 func (e *election) complete(b *Bid) bool {
-	r := &e.Register
-	switch {
-	case !r.Orderly, b.Node != r.Prev, !mayWin(b):
-		return false
-	case fromLog(b):
-		return b.Intact && b.HeldID == r.ReplID && b.HeldOffset >= e.floor.Offset
+	return e.Register.Orderly && b.Node == e.Register.Prev && mayWin(b) && e.hasFloor(b)
+}
+
+// hasFloor reports whether a bid provably has every write up to the floor, if the last master
+// stopped in an orderly way. A replica's append-only file may lack its last second.
+func (e *election) hasFloor(b *Bid) bool {
+	if fromLog(b) {
+		whole := b.Node == e.Register.Prev && b.Intact
+		return whole && b.HeldID == e.Register.ReplID && b.HeldOffset >= e.floor.Offset
 	}
 	return e.position(b) >= e.floor.Offset
 }

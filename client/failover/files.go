@@ -290,6 +290,9 @@ type Hist struct {
 	NewReplID string `json:"new_replid,omitempty"`
 	// Kept is set if a restarted master continued with its append-only file. It then
 	// has a new history, but all data of the old one up to this position.
+	//
+	// It is also set if the old master stopped in an orderly way, and the new one has its
+	// last write. Only then is Kept.Stopped set, to Epoch. Agents up to 0.4.0 don't set it.
 	Kept Held `json:"kept,omitzero"`
 	// AcceptedLoss reports that an operator chose a bid that could not have won
 	// otherwise.

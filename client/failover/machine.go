@@ -15,8 +15,10 @@ type Own struct {
 	// Slow has the same meaning as in a Stat. If Redis is slow and not Up, the other
 	// fields have its last known state.
 	Slow bool
-	// NoKill explains why a Redis that hangs can't be killed.
+	// NoKill explains why a Redis that hangs can't be killed. Spared reports that the
+	// operator has forbidden it, so the group waits for this Redis.
 	NoKill string
+	Spared bool
 
 	RunID   string
 	Loading bool
@@ -37,12 +39,14 @@ type Own struct {
 	// Live has the same meaning as in a Bid.
 	Live bool
 	// Log, Old, HeldID and HeldOffset have the same meaning as in a Bid. Held
-	// reports that the previous process was a replica with the history HeldID and
-	// had no other data.
+	// reports that the previous process had no other data than the history HeldID.
 	Log, Old   bool
 	HeldID     string
 	HeldOffset int64
 	Held       bool
+	// Final reports that the previous process was the master of HeldID, and accepted
+	// no write after HeldOffset.
+	Final bool
 	// Intact and Short have the same meaning as in a Bid.
 	Intact, Short bool
 	// GateOpen reports that the agent's gate is open.
@@ -418,11 +422,8 @@ func (s *Situation) becomeMaster(bid *Bid) Action {
 	if unsound {
 		h.Lost = map[string]Lost{s.Name: {Commands: -1, Why: "writes may be lost: it had dropped some as a replica"}}
 	}
-	if e := newElection(&s.View); bid != nil && e.keptAll(bid) {
-		h.Kept = Held{ReplID: r.ReplID, Offset: e.floor.Offset}
-		if r.Orderly {
-			h.Kept.Offset = e.position(bid) // only pings follow the floor
-		}
+	if bid != nil {
+		h.Kept = s.kept(bid)
 	}
 	// Other nodes can have the same history only up to the promotion.
 	switch {
@@ -440,6 +441,24 @@ func (s *Situation) becomeMaster(bid *Bid) Action {
 		h.ReplID, h.Offset = bid.ReplID, bid.Offset
 	}
 	return Action{Kind: WriteRegister, Next: next, Hist: h, Live: []string{s.Session}, Why: "promoted", DropCmd: s.View.Cmd != nil && !s.View.Cmd.Done}
+}
+
+// kept returns Hist.Kept for an election that this node has won with bid.
+//
+// The store misses an orderly stop if its own hosts shut down first. Own.Final shows it then.
+func (s *Situation) kept(bid *Bid) Held {
+	r := &s.View.Register
+	e := newElection(&s.View)
+	stopped := r.Orderly || s.Own.Final && fromLog(bid)
+	switch {
+	case stopped && e.hasFloor(bid) && s.Own.ReplID != r.ReplID:
+		return Held{ReplID: r.ReplID, Offset: e.position(bid), Stopped: r.Election}
+	case !e.keptAll(bid):
+		return Held{}
+	case r.Orderly:
+		return Held{ReplID: r.ReplID, Offset: e.position(bid)} // only pings follow the floor
+	}
+	return Held{ReplID: r.ReplID, Offset: e.floor.Offset}
 }
 
 func (s *Situation) addr() string {

@@ -172,8 +172,11 @@ func (s *Situation) handleShutdown() Action {
 
 // handleHang decides for the agent of a master whose Redis does not respond
 // although its process exists. The process may resume at any time and may have data
-// that no other server has. So it is killed only if another node would be elected
+// that no other server has. So it is replaced only if another node would be elected
 // at once. Otherwise the agent waits for it with the gate closed.
+//
+// A process that can't be killed is replaced like a frozen host. If it resumes, it executes
+// the commands in its sockets until it notices the closed gate, and its agent saves them.
 func (s *Situation) handleHang() Action {
 	v, own := &s.View, &s.Own
 	why := "Redis does not answer"
@@ -196,8 +199,11 @@ func (s *Situation) handleHang() Action {
 	if choice.Winner == nil {
 		return idle(why + "; waiting for it, because no other server could take over: " + choice.Why)
 	}
-	if !own.Killable {
+	if own.Spared {
 		return idle(why + " and can't be killed: " + own.NoKill + "; waiting for it; 'doozer redis promote SERVER --accept-loss' continues without it")
+	}
+	if !own.Killable {
+		return s.markDown(s.startElection(why+" and can't be killed: "+own.NoKill, true))
 	}
 	n, _ := v.Node(choice.Winner.Node)
 	return Action{Kind: Kill, Node: n.Name, Addr: n.Addr, Why: why}

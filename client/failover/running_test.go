@@ -68,7 +68,7 @@ func TestSwitchToOldestVersion(t *testing.T) {
 	}
 }
 
-// TestHungMaster checks that a master that hangs is killed only if another node has
+// TestHungMaster checks that a master that hangs is replaced only if another node has
 // its data and would be elected. Otherwise the agent waits for it and gives the
 // reason.
 func TestHungMaster(t *testing.T) {
@@ -109,7 +109,12 @@ func TestHungMaster(t *testing.T) {
 			s.View.Conf.Sync = 1
 			s.View.Nodes[1].Alive = false
 		}, Idle, "sync is 1"},
-		{"it can't be killed", func(s *Situation) { s.Own.Killable, s.Own.NoKill = false, "no rights" }, Idle, "can't be killed: no rights; waiting for it"},
+		{"it can't be killed", func(s *Situation) { s.Own.Killable, s.Own.NoKill = false, "no rights" }, WriteRegister, "can't be killed: no rights"},
+		{"it can't be killed, and has the only copy", func(s *Situation) {
+			s.Own.Killable = false
+			each(s, func(n *NodeView) { n.Stat.Whole = false })
+		}, Idle, "no other server could take over"},
+		{"it must not be killed", func(s *Situation) { s.Own.Killable, s.Own.Spared = false, true }, Idle, "waiting for it"},
 		{"an operator continues without it", func(s *Situation) {
 			s.Own.Killable = false
 			s.View.Cmd = &Cmd{Verb: VerbPromote, AcceptLoss: true, To: "b", Epoch: 7}

@@ -241,8 +241,8 @@ func (v *View) Alone(own *Own) bool {
 		return true
 	case own.Keys == 0 || own.Partial:
 		return false
-	case own.Held && own.HeldID == v.Register.ReplID:
-		return false // all data came from the master
+	case own.Held && v.inherits(own.HeldID):
+		return false
 	case slices.ContainsFunc(v.History, func(h Hist) bool {
 		return h.NewReplID == v.Register.ReplID && h.Kept.ReplID == own.ReplID && own.Offset <= h.Kept.Offset
 	}):
@@ -256,6 +256,31 @@ func (v *View) Alone(own *Own) bool {
 	}
 	_, whole := v.locate(own.ReplID, own.Offset)
 	return !whole
+}
+
+// inherits reports whether the master has every write of the history id, because each master
+// since has passed on all of its data.
+//
+// Offsets can't show that for an append-only file. It may have more than its agent has
+// recorded, even from a later master.
+func (v *View) inherits(id string) bool {
+	for i := range v.History {
+		if h := &v.History[i]; id != v.Register.ReplID && h.passedOn(id) {
+			id = h.NewReplID
+		}
+	}
+	return id == v.Register.ReplID
+}
+
+// passedOn reports whether the new master began with every write of the history id.
+func (h *Hist) passedOn(id string) bool {
+	if _, unsound := h.Lost[h.To]; unsound || h.AcceptedLoss {
+		return false
+	}
+	if h.HandedOver {
+		return h.ReplID == id
+	}
+	return h.Kept.Stopped != 0 && h.Kept.ReplID == id
 }
 
 // Knows reports whether the history of a Redis is, or once was, the history of the

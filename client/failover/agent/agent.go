@@ -236,8 +236,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.wg.Go(func() { a.promises.Run(back) })
 	err := a.loop(ctx)
 	a.promises.Close()
-	a.gate.shut("the agent is stopping")
-	a.recordEnd(back)
+	a.finish(back)
 	if ctx.Err() != nil {
 		err = nil
 	}
@@ -255,23 +254,6 @@ func (a *Agent) Run(ctx context.Context) error {
 		a.log.Warn("releasing the agent's directory failed", "err", err)
 	}
 	return err
-}
-
-// recordEnd records the state in which the agent leaves its Redis, after the gate is shut. A
-// master that could not hand over must not be replaced by a server with less.
-func (a *Agent) recordEnd(ctx context.Context) {
-	v := a.f.View()
-	if a.setup.prepared == "" || a.state.reread(ctx, &v) != nil {
-		return
-	}
-	a.state.recordOrigin(&v, &a.state.own)
-	if v.Register.Node != a.cfg.Name {
-		return
-	}
-	a.state.catchUp(ctx, &v)
-	a.state.recordPosition(true)
-	a.floor.stopped = v.Epoch
-	a.floor.update(ctx, &v, &a.state.own, true)
 }
 
 // View returns the agent's view of the group. It has the current state of the

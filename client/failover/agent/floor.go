@@ -141,9 +141,16 @@ func (f *floor) publish(ctx context.Context, v *failover.View) error {
 
 // keep writes the floor to disk while the store is not available.
 func (f *floor) keep(v *failover.View) {
+	if !v.Fresh || f.unrecorded() != nil {
+		f.record()
+	}
+}
+
+// record writes the floor to disk.
+func (f *floor) record() {
 	h := f.raise(failover.Held{})
 	failing := f.unrecorded() != nil
-	if !failing && (v.Fresh || h == f.kept) {
+	if !failing && h == f.kept {
 		return
 	}
 	err := writeJSON(f.file(), h)

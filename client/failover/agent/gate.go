@@ -121,14 +121,16 @@ func (k *gatekeeper) open(ctx context.Context, v *failover.View) error {
 	return err
 }
 
-// rejectWrites makes Redis reject writes after a gate has closed, however many replicas
+// rejectWrites makes Redis reject writes at the end of a gate, however many replicas
 // attach later.
-func (k *gatekeeper) rejectWrites(ctx context.Context) {
+func (k *gatekeeper) rejectWrites(ctx context.Context) (confirmed bool) {
 	ctx, cancel := context.WithTimeout(ctx, shutLimit)
 	defer cancel()
-	if err := k.redis.rejectWrites(ctx); err != nil {
+	err := k.redis.rejectWrites(ctx)
+	if err != nil {
 		k.log.Info("redis has not confirmed that it rejects writes", "err", err)
 	}
+	return err == nil
 }
 
 // require makes Redis accept writes with n replicas, if the gate is still open afterwards.

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/internal/process"
+	"github.com/doozer-store/doozer/client/failover/replica"
 )
 
 // TestHungRedis checks that a Redis that hangs is killed and that the group
@@ -66,5 +68,46 @@ func TestHungOnlyCopy(t *testing.T) {
 			}
 			m.until("it accepts writes", func() bool { _, err := m.redis.Try("SET", "a", "1"); return err == nil })
 		})
+	}
+}
+
+// TestHungOutOfReach checks that a master is replaced although its agent doesn't know its
+// process, and that any write that it then acknowledges is saved.
+func TestHungOutOfReach(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 2, nil)
+	m, v := g.awaitMaster(0)
+	g.awaitReady(m)
+	c, err := replica.Open(t.Context(), replica.Target{Addr: m.redis.Addr})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.Do(t.Context(), "PING"); err != nil {
+		t.Fatal(err)
+	}
+	m.redis.Signal(syscall.SIGSTOP)
+	m.agent.probe.change(func(s *probeState) { s.proc = process.Process{} })
+	if err := c.Send("SET", "late", "1"); err != nil {
+		t.Fatal(err)
+	}
+	setHang := func(ms int64) {
+		if _, err := failover.SetConf(t.Context(), m.st, "g", func(c *failover.Conf) error { c.HangMs = ms; return nil }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	setHang(1000)
+	g.await("an election", func(now failover.View) bool { return now.Epoch > v.Epoch })
+	setHang(g.conf.HangMs)
+	next, _ := g.awaitMaster(v.Epoch)
+
+	m.redis.Signal(syscall.SIGCONT)
+	_, rejected := c.Reply()
+	g.awaitReplicas(next)
+	for _, file := range m.savedFiles() {
+		next.replay(file)
+	}
+	if rejected == nil && next.redis.Do("EXISTS", "late") != "1" {
+		t.Errorf("the acknowledged write is not in %q", m.savedFiles())
 	}
 }

@@ -51,8 +51,7 @@ func (a *Agent) loop(stopped context.Context) error {
 				a.log.Info("waiting", "why", act.Why)
 			}
 			idle = act.Why
-			switching := v.Register.Node == a.cfg.Name && v.Register.State == failover.Switching
-			if a.departure.begun() && !(s.Leaving && switching) {
+			if a.departure.begun() && a.leave(ctx, &s) {
 				return nil
 			}
 			a.rest(stopped, changed, act.After)
@@ -197,6 +196,7 @@ func (a *Agent) observe(ctx context.Context, v *failover.View) {
 			o.Dead = a.killer.ended == p.runID
 			o.NoKill = a.killer.obstacle(&p)
 			o.Killable = o.NoKill == ""
+			o.Spared = a.killer.off
 		}
 		a.state.lose(o)
 		return
@@ -226,7 +226,7 @@ func (a *Agent) observe(ctx context.Context, v *failover.View) {
 	}
 	a.state.catchUp(ctx, v)
 	own.GateOpen = a.gate.isOpen()
-	a.state.recordPosition(own.Ending)
+	a.state.recordPosition(v, own.Ending)
 	if !v.Fresh {
 		a.state.recordOrigin(v, own)
 	}

@@ -39,6 +39,8 @@ type position struct {
 	// received a full copy after it was at this position, or had no such file. The
 	// new data is not in the file until Redis has rewritten it.
 	Old bool `json:"old,omitempty"`
+	// Final reports that the process is a master that accepts no more writes.
+	Final bool `json:"final,omitempty"`
 }
 
 func openPositionFile(dir string) *positionFile {
@@ -49,8 +51,12 @@ func openPositionFile(dir string) *positionFile {
 // addHeld sets the fields of a restarted Redis that describe the data of its
 // previous process. size is the size of its append-only file.
 func (m *positionFile) addHeld(o *failover.Own, size int64) {
-	if !o.Restarted || !o.Log || o.Keys == 0 || m.last.RunID == o.RunID {
+	if !o.Restarted || !o.Log || m.last.RunID == o.RunID {
 		return
+	}
+	o.Final = m.last.Final && m.last.Size > 0 && size >= m.last.Size
+	if o.Keys == 0 && !o.Final {
+		return // the file may have been deleted
 	}
 	if !o.Live && size < m.last.Size {
 		o.Short = true
@@ -59,7 +65,7 @@ func (m *positionFile) addHeld(o *failover.Own, size int64) {
 	}
 	o.HeldID = m.last.ReplID
 	o.HeldOffset = m.last.Offset
-	o.Held = m.last.Replica
+	o.Held = m.last.Replica || o.Final && size == m.last.Size
 	o.Old = m.last.Old
 	o.Intact = m.last.Size > 0
 }
@@ -115,6 +121,7 @@ func (m *positionFile) update(o *failover.Own, rewriting bool, received int64) e
 		m.received = received
 	}
 	p := position{RunID: o.RunID, Replica: !o.Master, ReplID: o.ReplID, Offset: o.Offset, Size: m.size.synced}
+	p.Final = o.Master && m.size.final
 	switch {
 	case o.Restarted || o.Loading || !o.Master && o.Link != "up":
 		return nil
@@ -127,7 +134,7 @@ func (m *positionFile) update(o *failover.Own, rewriting bool, received int64) e
 		p.RunID = o.RunID
 		p.Old = true
 		p.Size = 0
-	case m.size.final, p.Size < m.last.Size:
+	case m.size.final, m.last.Final, p.Size < m.last.Size:
 	case m.last.Old, m.last.ReplID == "", p.Replica && p.ReplID != m.last.ReplID:
 	case time.Since(m.at) < memoryEvery, o.Master && !o.GateOpen: // clients wait for the gate
 		return nil
@@ -142,6 +149,13 @@ func (m *positionFile) handedOver(o, next *failover.Own) error {
 		return nil
 	}
 	return m.write(position{RunID: o.RunID, Replica: true, ReplID: next.ReplID, Offset: next.Second - 1, Size: m.size.synced})
+}
+
+// disown records that the data of Redis is no longer just a replica's.
+func (m *positionFile) disown() error {
+	p := m.last
+	p.Replica = false
+	return m.write(p)
 }
 
 func (m *positionFile) write(p position) error {

@@ -126,13 +126,26 @@ func (s *state) catchUp(ctx context.Context, v *failover.View) {
 
 // recordPosition records on disk how far Redis is in the history of its group. final
 // reports that Redis accepts no more writes.
-func (s *state) recordPosition(final bool) {
+func (s *state) recordPosition(v *failover.View, final bool) {
 	s.positions.size.observe(s.info, final, time.Now())
 	err := s.positions.update(&s.own, s.info.rewriting(), s.info.received())
+	if err == nil && s.strayed(v) {
+		err = s.positions.disown()
+	}
 	if err != nil && s.unrecorded == nil {
 		s.log.Warn("recording the position of Redis failed", "err", err)
 	}
 	s.unrecorded = err
+}
+
+// strayed reports whether Redis may have writes from no master of the group, as after a
+// promotion by hand. Other agents may have fenced it since.
+func (s *state) strayed(v *failover.View) bool {
+	if v.Register.Node == s.cfg.Name || v.Register.To == s.cfg.Name {
+		return false
+	}
+	own := &s.own
+	return own.Master || own.Fenced && own.Live && v.Alone(own)
 }
 
 // recordOrigin records where the history of o began, if the store may not know it.

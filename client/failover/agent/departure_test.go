@@ -1,0 +1,213 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+)
+
+// switchOff stops the agent and then Redis, as the shutdown of a host does.
+func (n *node) switchOff() {
+	n.stop()
+	n.shutDown()
+}
+
+func (n *node) switchOn() {
+	n.st = n.g.store.Client()
+	n.cfg.Store = n.st
+	n.redis.Run()
+	n.start()
+}
+
+func (n *node) savedFiles() []string {
+	files, _ := filepath.Glob(filepath.Join(n.cfg.Dir, "*-g-*"))
+	return files
+}
+
+// awaitRecords waits for a master after an epoch, and until all append-only files are known
+// to have its history.
+func (g *group) awaitRecords(after int64) (*node, failover.View) {
+	g.t.Helper()
+	m, v := g.awaitMaster(after)
+	g.awaitReady(m)
+	g.spread(m, fmt.Sprint("epoch", v.Epoch))
+	for _, n := range g.nodes {
+		n.until("its agent knows the append-only file", func() bool {
+			p := openPositionFile(n.cfg.Dir).last
+			return p.ReplID == v.Register.ReplID && !p.Old
+		})
+	}
+	return m, v
+}
+
+func (g *group) checkNothingSaved() {
+	g.t.Helper()
+	for _, n := range g.nodes {
+		if files := n.savedFiles(); len(files) > 0 {
+			g.t.Fatalf("%s has saved %q, want nothing: %+v", n.name, files, g.f.View().History)
+		}
+	}
+}
+
+// shutdowns are orderly ways to stop a group with the master m.
+var shutdowns = []struct {
+	name string
+	stop func(g *group, m *node)
+}{
+	{"replicas first", func(g *group, m *node) {
+		for _, n := range append(g.others(m), m) {
+			n.switchOff()
+		}
+	}},
+	{"all at once", func(g *group, _ *node) {
+		var wg sync.WaitGroup
+		for _, n := range g.nodes {
+			wg.Go(n.switchOff)
+		}
+		wg.Wait()
+	}},
+	{"the store before the master", func(g *group, m *node) {
+		for _, n := range g.others(m) {
+			n.switchOff()
+		}
+		m.redis.Do("DEL", "probe") // the replicas now have more keys
+		m.st.Cut()
+		m.switchOff()
+	}},
+	{"the master first", func(g *group, m *node) {
+		for _, n := range append([]*node{m}, g.others(m)...) {
+			n.switchOff()
+		}
+	}},
+	{"Redis before its agent", func(g *group, m *node) {
+		for _, n := range append(g.others(m), m) {
+			n.shutDown()
+			n.stop()
+		}
+	}},
+}
+
+func TestNightlyShutdowns(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 3, nil, "appendonly yes")
+	m, v := g.awaitRecords(0)
+	nights := 2
+	if need.AtLeast(need.Long) {
+		nights = 30
+	}
+	for night := range nights {
+		shutdown := shutdowns[night%len(shutdowns)]
+		t.Logf("night %d: %s", night+1, shutdown.name)
+		m.redis.Do("INCR", "days")
+		shutdown.stop(g, m)
+		for _, n := range g.nodes {
+			n.switchOn()
+		}
+		m, v = g.awaitRecords(v.Epoch)
+		g.checkNothingSaved()
+		if got := m.redis.Do("GET", "days"); got != fmt.Sprint(night+1) {
+			t.Fatalf("GET days = %s, want %d", got, night+1)
+		}
+	}
+}
+
+// TestMaintenanceDuringSwitch checks that a replica that misses a switch saves its data only
+// if it has accepted writes itself.
+func TestMaintenanceDuringSwitch(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 4, nil, "appendonly yes")
+	m, v := g.awaitRecords(0)
+	plain, promoted := g.others(m)[0], g.others(m)[1]
+	plain.switchOff()
+
+	promoted.stop()
+	promoted.redis.Do("CONFIG", "SET", "min-replicas-to-write", 0)
+	promoted.until("it accepts a write before an agent fences it", func() bool {
+		promoted.redis.Master()
+		_, err := promoted.redis.Try("SET", "own", "1")
+		return err == nil
+	})
+	promoted.until("it is fenced", func() bool { return promoted.redis.Info("role") == "slave" })
+	promoted.cfg.Step = func(failover.Action) error { return errors.New("the host shuts down") }
+	promoted.start()
+	promoted.until("its agent has exited", func() bool { return len(promoted.ended) > 0 })
+	promoted.switchOff()
+	promoted.cfg.Step = nil
+
+	if _, err := g.submit(failover.Cmd{Verb: failover.VerbSwitch, To: g.others(m)[2].name}); err != nil {
+		t.Fatal(err)
+	}
+	m, _ = g.awaitMaster(v.Epoch)
+	plain.switchOn()
+	promoted.switchOn()
+	g.awaitReplicas(m)
+	if files := plain.savedFiles(); len(files) != 0 {
+		t.Errorf("the replica has saved %q, want nothing", files)
+	}
+	if files := promoted.savedFiles(); len(files) != 1 {
+		t.Errorf("the promoted server has saved %q, want one copy", files)
+	}
+}
+
+// TestTargetStaysForSwitch checks that an agent does not leave a switch to its node, whether or
+// not its view shows that switch.
+func TestTargetStaysForSwitch(t *testing.T) {
+	st := fakestore.New().Client()
+	a := &Agent{env: &env{cfg: Config{Store: st, Name: "n1"}, paths: "g"}}
+	checkEnded := putSession(t, st, "redis agent g/n1", 0)
+	write := func(state failover.State, to string) *failover.Situation {
+		r := failover.Register{State: state, Node: "n2", To: to}
+		epoch := put(t, st, a.paths.Register(), r.Encode())
+		return &failover.Situation{Session: "x", View: failover.View{Register: r, Epoch: epoch, Fresh: true}}
+	}
+	for _, s := range []*failover.Situation{write(failover.Running, ""), write(failover.Switching, "n1")} {
+		if a.leave(t.Context(), s) {
+			t.Errorf("the agent leaves while its view is %s", s.View.Register.State)
+		}
+	}
+	if !a.leave(t.Context(), write(failover.Switching, "n3")) {
+		t.Error("the agent stays for a switch to another node")
+	}
+	checkEnded()
+}
+
+func TestFinalPosition(t *testing.T) {
+	file := openPositionFile(t.TempDir())
+	record := func(final bool) {
+		file.size.observe(info{"aof_current_size": "500"}, final, time.Now())
+		if err := file.update(&failover.Own{RunID: "1", Master: true, Log: true, ReplID: "x"}, false, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	check := func(keys, size int64, want string) {
+		t.Helper()
+		o := failover.Own{RunID: "2", Restarted: true, Log: true, Keys: keys}
+		file.addHeld(&o, size)
+		if got := fmt.Sprint(o.Final, o.Held); got != want {
+			t.Errorf("with %d keys in %d bytes, Final and Held are %s, want %s", keys, size, got, want)
+		}
+	}
+	record(true)
+	check(1, 500, "true true")
+	check(0, 500, "true true") // a queue that has been emptied
+	check(1, 600, "true false")
+	check(1, 400, "false false")
+	record(false) // the next agent is about to open the gate
+	check(1, 500, "false false")
+}
+
+func TestStrayMaster(t *testing.T) {
+	s := state{env: &env{cfg: Config{Name: "a"}}, own: failover.Own{Master: true}}
+	for r, want := range map[failover.Register]bool{{Node: "a"}: false, {Node: "b", To: "a"}: false, {Node: "b"}: true} {
+		if got := s.strayed(&failover.View{Register: r}); got != want {
+			t.Errorf("with the register %s, strayed = %t, want %t", r.Encode(), got, want)
+		}
+	}
+}
