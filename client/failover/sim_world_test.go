@@ -37,9 +37,10 @@ type simRedis struct {
 	log             []int // ids of writes; 0 is a write by Redis itself
 	replid, replid2 string
 	second          int64
-	attached        bool // its process has been attached to a master
-	linked          bool // attached to its current source
-	cut             bool // it can't reach its source
+	attached        bool   // its process has been attached to a master
+	linked          bool   // attached to its current source
+	copyOf          string // the history of its last source
+	cut             bool   // it can't reach its source
 	// partial reports that a full copy was interrupted. log then has the part that
 	// was received, while replid and before are the history and offset from before
 	// the copy.
@@ -56,6 +57,7 @@ type simRedis struct {
 	// agent records it.
 	heldID     string
 	heldOffset int64
+	wasReplica bool // that file has only what a master has sent
 	short      bool // the agent has found that file shorter than it recorded
 }
 
@@ -177,6 +179,8 @@ func (w *world) boot(r *simRedis) {
 		second:  -1,
 		saved:   r.saved,
 		savedID: r.savedID,
+
+		wasReplica: !r.master && r.attached && r.diskID == r.copyOf,
 	}
 	r.replid = fmt.Sprintf("r%d", w.id())
 	if r.disk != nil {
@@ -207,6 +211,7 @@ func (r *simRedis) own() Own {
 		Log:        r.heldID != "",
 		HeldID:     r.heldID,
 		HeldOffset: r.heldOffset,
+		Held:       r.heldID != "" && r.wasReplica && !r.attached && r.replid2 == "",
 		Backlog:    r.backlog,
 		ReplID:     r.replid,
 		ReplID2:    r.replid2,
@@ -356,6 +361,7 @@ func (w *world) replicate(r *simRedis) {
 		r.before = 0
 		r.backlog = true
 		r.attached = true
+		r.copyOf = m.replid
 		return
 	}
 	if r.offset() < m.offset() {
