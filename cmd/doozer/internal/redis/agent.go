@@ -46,7 +46,8 @@ type port struct{ listen, announce string }
 const agentLong = `Agent runs next to a redis-server, on the same host and as long as the server
 does. It registers the server with its group, and makes it reject writes unless
 it is the master of the group. It detects the loss of a master, and takes part
-in the election of a new one. A group needs one agent for each server.
+in the election of a new one. A group needs one agent for each server. An agent
+that starts before Redis, the store or 'doozer redis init' waits for them.
 
 The configuration of redis-server must contain
 
@@ -129,7 +130,7 @@ func (c *command) addRedisAgent(parent *cobra.Command) {
 	fl.StringVar(&f.web.listen, "web", "", "`host:port` on which to listen for HTTP")
 	fl.StringVar(&f.web.announce, "announce-web", "", "`host:port` that other agents dial for HTTP, if it differs from --web")
 	fl.StringVar(&f.onChange, "on-change", "", "`command` to run when the master changes")
-	fl.BoolVar(&f.noKill, "no-kill", false, "never kill a redis-server that does not respond")
+	fl.BoolVar(&f.noKill, "no-kill", false, "wait for a master that does not respond, and neither kill nor replace it")
 	fl.BoolVarP(&f.verbose, "verbose", "v", false, "also log debug messages")
 }
 

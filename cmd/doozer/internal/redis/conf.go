@@ -86,7 +86,7 @@ seconds. Only a new ttl_ms needs a restart of the agents.
                    0 is off
   max_lag_s        never elect a server that may lack writes older than this
                    many seconds; 0 is no limit
-  hang_ms          time without a response after which a master is killed, if
+  hang_ms          time without a response after which a master is replaced, if
                    another server has its data; otherwise the group waits for it
   restart_wait_ms  time to wait for the data of all servers if all available
                    ones were restarted, for example after a power failure
@@ -97,7 +97,7 @@ seconds. Only a new ttl_ms needs a restart of the agents.
   paused, pause_why  see pause
 
 Leave the other settings that conf prints at their defaults.`,
-		Examples: []string{"doozer redis conf", "doozer redis conf ttl_ms=5000 sync=1", "doozer redis conf -o json | jq .sync"},
+		Examples: []string{"doozer redis conf", "doozer redis conf ttl_ms=10000 max_lag_s=45", "doozer redis conf -o json | jq .sync"},
 		Args:     cobra.ArbitraryArgs,
 		Exit:     exitRedis,
 		Run: func(ctx context.Context, _ *cobra.Command, given []string) error {
@@ -184,41 +184,51 @@ func (c *command) addRedisInit(parent *cobra.Command) {
 	var group string
 	var nodes cli.CountFlag
 	cmd := c.Add(parent, cli.Verb{
-		Use:   "init --group G [HOST:PORT]...",
+		Use:   "init --group G [HOST:PORT]... [SETTING=VALUE]...",
 		Short: "Create a group, and print the next steps",
 		Long: `Init writes the settings of a new group and prints the next steps. It does not
 contact any server. The group has one server for each address, or --nodes, or
 three. The first master is elected when the agents of all servers are running.
+
+The settings are those of 'doozer redis conf'. By default, a master whose host
+or network pauses for 2 s is replaced, which can lose writes. In production, set
+ttl_ms=10000 max_lag_s=45.
 
 The group is failsafe: during an outage of the store, the master continues to
 accept writes while its agent reaches all other agents at their --web or
 --sentinel ports. 'doozer redis conf failsafe=false' turns this off.`,
 		Examples: []string{
 			"doozer redis init --group cache 10.0.0.1:6379 10.0.0.2:6379 10.0.0.3:6379",
-			"doozer redis init --group cache --nodes 3",
+			"doozer redis init --group cache --nodes 3 ttl_ms=10000 max_lag_s=45",
 		},
 		Args:   cobra.ArbitraryArgs,
 		Exit:   "  0   done\n  1   a group with this name exists\n  2   any other error\n  64  usage",
 		Writes: true,
-		Run: func(ctx context.Context, _ *cobra.Command, addrs []string) error {
-			return c.redisInit(ctx, group, int(nodes), addrs)
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			return c.redisInit(ctx, group, int(nodes), args)
 		},
 	})
 	cmd.Flags().StringVarP(&group, "group", "g", "", "`name` of the group")
 	cmd.Flags().Var(&nodes, "nodes", "number of servers in the group")
 }
 
-func (c *command) redisInit(ctx context.Context, group string, nodes int, addrs []string) error {
+func (c *command) redisInit(ctx context.Context, group string, nodes int, args []string) error {
 	if group == "" {
 		return cli.Usagef("missing flag --group")
 	}
 	if err := checkGroup(group); err != nil {
 		return cli.AsUsage(err)
 	}
-	for _, addr := range addrs {
-		if host, port, err := net.SplitHostPort(addr); err != nil || host == "" || port == "" {
-			return cli.Usagef("%q is not HOST:PORT", addr)
+	var addrs, settings []string
+	for _, arg := range args {
+		if strings.Contains(arg, "=") {
+			settings = append(settings, arg)
+			continue
 		}
+		if host, port, err := net.SplitHostPort(arg); err != nil || host == "" || port == "" {
+			return cli.Usagef("%q is not HOST:PORT", arg)
+		}
+		addrs = append(addrs, arg)
 	}
 	switch {
 	case len(addrs) > 0 && nodes > 0 && nodes != len(addrs):
@@ -228,14 +238,37 @@ func (c *command) redisInit(ctx context.Context, group string, nodes int, addrs 
 	case nodes == 0:
 		nodes = failover.DefaultConf().Nodes
 	}
-	conf := failover.NewConf(nodes)
+	conf, err := setConf(failover.NewConf(nodes), settings)
+	if err != nil {
+		return err
+	}
+	if conf.Nodes != nodes {
+		return cli.Usagef("use --nodes instead of nodes=%d", conf.Nodes)
+	}
 	c.Subject = group
 	return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
 		if _, err := failover.Init(ctx, db, group, conf); err != nil {
 			return redisError(err)
 		}
-		return c.Print(nextSteps(group, conf, addrs), conf)
+		text := nextSteps(group, conf, addrs)
+		if cli.IsTerminal(c.Out) {
+			text += "\n\n" + pauseAdvice(group, conf)
+		}
+		return c.Print(text, conf)
 	})
+}
+
+// pauseAdvice says which pause replaces the master. A pause can begin just before a heartbeat
+// is due, so the session may outlast only half of its TTL.
+func pauseAdvice(group string, conf failover.Conf) string {
+	ttl := conf.TTL().Seconds()
+	text := fmt.Sprintf("If the master's host or network pauses for %g s (ttl_ms), the master is replaced,\n"+
+		"and its last writes can be lost. Any pause of over %g s can be enough.", ttl, ttl/2)
+	if conf.TTLms <= failover.DefaultConf().TTLms {
+		text += "\nIn production, run this before you start the agents:\n\n" +
+			"       doozer redis conf --group " + group + " ttl_ms=10000 max_lag_s=45"
+	}
+	return text
 }
 
 // nextSteps returns the instructions that init prints.
@@ -256,7 +289,10 @@ func nextSteps(group string, conf failover.Conf, addrs []string) string {
 	}
 	fmt.Fprintf(&b, "\n3. See the first master chosen, when all %d agents are there:\n\n       doozer redis status --group %s --watch\n\n", conf.Nodes, group)
 	fmt.Fprintf(&b, "4. Give clients of Redis Sentinel the agents' addresses, and the master's name %s.\n\n", group)
-	b.WriteString("Without doozer, the master continues while all agents reach each other (failsafe=true).\n" +
-		"'doozer redis status' shows if they can't.\n\nSee also docs/redis.md.")
+	if conf.Failsafe {
+		b.WriteString("Without doozer, the master continues while all agents reach each other (failsafe=true).\n" +
+			"'doozer redis status' shows if they can't.\n\n")
+	}
+	b.WriteString("See also docs/redis.md.")
 	return b.String()
 }
