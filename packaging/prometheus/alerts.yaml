@@ -291,11 +291,13 @@ groups:
       # The losses in the history of a Redis group. An agent that has just started reports none.
       - record: doozer:redis_history_losses:fresh
         expr: doozer_redis_history_losses and doozer_redis_view_fresh == 1
-      # In the last hour, it became known that a Redis failover has lost writes, or may have.
+      # In the last hour, it became known that a Redis failover has lost writes, or may have. Read
+      # the saved files first. A replay is safe only for keys that nobody has written since, and
+      # never for a job queue.
       - alert: DoozerRedisLostWrites
         expr: max by (job, group) (doozer:redis_history_losses:fresh - min_over_time(doozer:redis_history_losses:fresh[1h])) > 0
         labels: {severity: warning}
-        annotations: {summary: "Redis {{ $labels.group }} may have lost writes: see 'doozer redis history'"}
+        annotations: {summary: "Redis {{ $labels.group }} may have lost writes: see 'doozer redis history'. Read the saved files first, and never replay them into a job queue"}
       # The epoch of a Redis group, except while it has no master. So it changes once per failover.
       - record: doozer:redis_epoch:serving
         expr: doozer_redis_epoch unless doozer_redis_has_master == 0

@@ -155,7 +155,7 @@ tests:
         alertname: DoozerRedisLostWrites
         exp_alerts:
           - exp_labels: {severity: warning, job: doozer-redis, group: g}
-            exp_annotations: {summary: "Redis g may have lost writes: see 'doozer redis history'"}
+            exp_annotations: {summary: "Redis g may have lost writes: see 'doozer redis history'. Read the saved files first, and never replay them into a job queue"}
       - {eval_time: 70m, alertname: DoozerRedisLostWrites}
 
   - name: nine Redis failovers in 45 minutes

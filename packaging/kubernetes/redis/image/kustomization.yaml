@@ -1,0 +1,4 @@
+# The image of Redis or Valkey. It must have redis-server, redis-cli and sh.
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+images: [{name: redis, newName: docker.io/library/redis, newTag: "8.8"}]
