@@ -1,0 +1,180 @@
+package kubernetes
+
+import (
+	"flag"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/doozer-store/doozer/internal/testutil/need"
+)
+
+var redisPods = []string{"doozer-redis-0", "doozer-redis-1", "doozer-redis-2"}
+
+// TestRedis types the section of docs/redis.md on three machines, which also run the nodes. A
+// client adds jobs all the time, and each step prints the lost ones and the longest pause.
+//
+// The test has a sandbox of its own, because it cuts a machine's power and needs kube-proxy.
+// An image of conda-forge's Redis stands in for that of Docker Hub.
+func TestRedis(t *testing.T) {
+	need.Tier(t, need.Long)
+	const alone = "^TestRedis$"
+	selected := flag.Lookup("test.run").Value.String()
+	if *oldSource == "" {
+		need.Program(t, "nft")
+		check(t, flag.Set("test.run", alone))
+		defer flag.Set("test.run", selected)
+		enterSandbox(t)
+		return
+	}
+	if selected != alone {
+		t.Skip("this is the sandbox of another test")
+	}
+	checkSealed(t)
+	buildRedisImages(t)
+	for machine := 1; machine <= 3; machine++ {
+		shell{T: t}.start(`nsenter --net=/run/netns/n%d kube-proxy --hostname-override n%[1]d \
+			--kubeconfig "$KUBECONFIG" --proxy-mode nftables --oom-score-adj 0 --conntrack-max-per-core 0 \
+			--conntrack-tcp-timeout-established 0 --conntrack-tcp-timeout-close-wait 0`, machine)
+	}
+	t.Run("queue", func(t *testing.T) { testRedisQueue(newNamespace(t, 1, 2, 3)) })
+	t.Run("cache", func(t *testing.T) { testRedisCache(newNamespace(t, 4, 5, 6)) })
+}
+
+// buildRedisImages pushes the image of doozer, and those of the servers that
+// test/failover/install provides. The latter also have the writer.
+func buildRedisImages(t *testing.T) {
+	sh := shell{T: t, dir: "../.."}
+	sh.run(`git config --global safe.directory "$PWD"`)
+	sh.enter(section(t, "Build the image")[0])
+	sh.run(`CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o ~/writer ./test/kubernetes/rediswriter
+		servers=$(realpath "$(dirname "$(command -v kubelet)")/../../../redis")
+		for server in redis-8.8 valkey-9.1; do
+			image=$(buildah from scratch)
+			root=$(buildah mount $image)
+			programs=("$servers"/$server/bin/redis-{server,cli} /bin/sh)
+			install -D -t $root/bin "${programs[@]}" ~/writer
+			ldd "${programs[@]}" | awk '$2 == "=>" {print $3}' | sort -u | xargs install -D -t $root/lib
+			cp --parents "$(ldd /bin/sh | grep -o '/.*/ld-[^ ]*')" $root
+			buildah commit $image registry.example.com/${server/-/:}
+			buildah push registry.example.com/${server/-/:}
+		done`)
+	t.Setenv("PATH", sh.run(`buildah mount "$(buildah from registry.example.com/doozer:v1)"`)+":"+os.Getenv("PATH"))
+}
+
+// redisSteps returns the code blocks of the manual's section.
+func (n namespace) redisSteps() (keys, start, client, scrape, cache block) {
+	_, text, _ := strings.Cut(shell{T: n.T}.read("../../docs/redis.md"), "\n### In Kubernetes\n")
+	text, _, _ = strings.Cut(text, "\n##")
+	m := codeBlock.FindAllStringSubmatch(strings.ReplaceAll(text, ".default.", "."+n.name+"."), -1)
+	if len(m) != 5 {
+		n.Fatalf("the section has %d code blocks, want 5", len(m))
+	}
+	return parseCommands(m[0][2]), parseCommands(m[1][2]), parseCommands(m[2][2]), block{settings: m[3][2]}, block{settings: m[4][2]}
+}
+
+func (n namespace) useRedisImage(name, tag string) {
+	n.replace("redis/image/kustomization.yaml", regexp.MustCompile(`newName: .*"`), "newName: registry.example.com/"+name+`, newTag: "`+tag+`"`)
+}
+
+func testRedisQueue(n namespace) {
+	keys, start, client, scrape, _ := n.redisSteps()
+	n.step("start", func(n namespace) {
+		n.follow("Start the nodes")
+		n.useRedisImage("redis", "8.8")
+		n.enter(keys, start, client)
+		n.startRedisWriter()
+		checkRedisPods(n)
+	})
+	n.step("Prometheus", func(n namespace) {
+		n.write("prometheus.yml", "global: {scrape_interval: 2s}\n"+scrape.settings)
+		n.start("prometheus --config.file prometheus.yml --storage.tsdb.path %s --web.listen-address 127.0.0.1:9090", n.TempDir())
+		n.await("=> 3 @", `promtool query instant http://127.0.0.1:9090 'sum(doozer_redis_has_master{job="doozer-redis"})'`)
+	})
+	n.orderlyStep("rollout", func(n namespace) {
+		n.run("echo 'tcp-keepalive 60' >>redis/redis.conf")
+		n.replacePods(func() { n.enter(start) }, redisPods...)
+	})
+	n.orderlyStep("drain", func(n namespace) {
+		n.replacePods(func() {
+			n.run("kubectl drain n2")
+			n.await("[0]", "kubectl get pdb doozer-redis -o jsonpath='[{.status.disruptionsAllowed}]'")
+			n.run("kubectl uncordon n2")
+		}, n.moveRedisMaster("n2"))
+	})
+	deleteMaster := func(command string) func(namespace) {
+		return func(n namespace) {
+			pod := n.redisMaster()
+			n.replacePods(func() { n.run(command, pod) }, pod)
+		}
+	}
+	n.orderlyStep("deleted pod", deleteMaster("kubectl delete pod %s"))
+	n.orderlyStep("lost volume", deleteMaster("kubectl delete pvc/data-%s pod/%[1]s"))
+	n.orderlyStep("restart all", restartRedisPods)
+	n.orderlyStep("restart all and the nodes", func(n namespace) {
+		n.replacePods(func() { n.run("kubectl delete pods -l 'app in (doozer, doozer-redis)'") }, redisPods...)
+	})
+	n.crashStep("hung master", func(n namespace) {
+		pod := n.redisMaster()
+		pid := n.run(inRedis+`redis-cli INFO server | sed -n 's/^process_id://p'`, pod)
+		n.run(inRedis+"sh -c 'kill -STOP %s'", pod, pid)
+		n.await("its agent killed it", inPod+"redis history")
+		n.awaitReplicas(2)
+	})
+	n.crashStep("pod deleted by force", deleteMaster("kubectl delete pod %s --force --grace-period 0"))
+	n.crashStep("dead machine", func(n namespace) {
+		n.run(inPod + "cluster ready --wait 5m")
+		machine := "n3" // neither that of the writer, nor that of inPod
+		if n.run("kubectl get pod doozer-0 -o jsonpath='{.spec.nodeName}'") == machine {
+			machine = "n2"
+		}
+		n.moveRedisMaster(machine)
+		shell{T: n.T}.run("./sandbox --cut %s", machine[1:])
+		n.awaitReplicas(1)
+	})
+}
+
+func checkRedisPods(n namespace) {
+	machines := n.run("kubectl get pods -l app=doozer-redis -o json | jq -r '[.items[].spec.nodeName] | sort | join(\" \")'")
+	if machines != "n1 n2 n3" {
+		n.Errorf("the pods are on %s, want n1 n2 n3", machines)
+	}
+	password := n.run("kubectl get secret doozer-redis-auth -o jsonpath='{.data.password}' | base64 -d")
+	// Redis overwrites its arguments, so also read those that it was given.
+	args := n.run("ps -eww -o args; jq .process.args /proc/$(pgrep -ox kubelet)/root/run/containerd/*.task/k8s.io/*/config.json")
+	if strings.Contains(args, password) {
+		n.Error("the password is in the arguments of a process")
+	}
+	for _, port := range []int{6379, 26379} {
+		n.await("NOAUTH", inRedis+"sh -c 'unset REDISCLI_AUTH; redis-cli -p %d ROLE'", redisPods[0], port)
+	}
+}
+
+func restartRedisPods(n namespace) {
+	n.replacePods(func() { n.run("kubectl delete pods -l app=doozer-redis") }, redisPods...)
+}
+
+// testRedisCache checks that a group without volumes keeps its keys in a rollout, and starts
+// empty after a restart of all pods.
+func testRedisCache(n namespace) {
+	keys, start, _, _, cache := n.redisSteps()
+	keys.script = strings.Replace(keys.script, "max_lag_s=45", "max_lag_s=45 restart_wait_ms=0", 1)
+	n.follow("Start the nodes")
+	n.useRedisImage("valkey", "9.1")
+	n.edit("redis/kustomization.yaml", cache)
+	n.enter(keys, start)
+	increment := func(want string) {
+		n.awaitReplicas(2)
+		if got := n.run(inRedis+"redis-cli INCR n", n.redisMaster()); got != want {
+			n.Fatalf("INCR n = %s, want %s", got, want)
+		}
+	}
+	increment("1")
+	n.replacePods(func() { n.run("kubectl rollout restart statefulset doozer-redis") }, redisPods...)
+	increment("2")
+	// One new pod could otherwise copy the keys from the last old one.
+	n.run("kubectl delete statefulset doozer-redis --cascade=foreground")
+	n.enter(start)
+	increment("1")
+}
