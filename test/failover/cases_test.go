@@ -58,7 +58,7 @@ func (f fault) settings() failover.Conf {
 // needs returns the kind of group for the fault. One group can run all faults of a
 // kind.
 func (f fault) needs() string {
-	return fmt.Sprintf("mortal agents: %v, keys: %v, conf: %s", f.die != "", f.keys, f.settings().Encode())
+	return fmt.Sprintf("mortal agents: %v, keys: %v, other programs: %v, conf: %s", f.die != "", f.keys, f.equip != nil, f.settings().Encode())
 }
 
 // faults returns all kinds of faults in the order of a report.
@@ -127,7 +127,7 @@ func faults() []fault {
 			harm: func(t *trial) { t.mustSwitch() },
 		},
 	}
-	return slices.Concat(all, doubleFaults(), savingFaults(), dyingFaults(), waitFaults(), outageFaults())
+	return slices.Concat(all, doubleFaults(), savingFaults(), dyingFaults(), waitFaults(), outageFaults(), apartFaults())
 }
 
 // doubleFaults cut off the master's host while its agent fails, so that no agent can make

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/doozer-store/doozer/client/failover"
 )
 
 // Flags of the measurements. See cmd/failover.
@@ -61,6 +63,11 @@ func isDoozer(system string) bool { return strings.HasPrefix(system, "doozer") }
 // startSystem starts a group for faults like f.
 func startSystem(t *testing.T, system string, f fault) *group {
 	t.Helper()
+	if system == "doozer=production" {
+		conf := f.settings()
+		conf.TTLms, conf.MaxLagS = 10_000, 45
+		f.conf = func(c *failover.Conf) { *c = conf }
+	}
 	down, ok := strings.CutPrefix(system, "sentinel=")
 	if !ok {
 		g := startDoozer(t, newNetwork(t), f, system == "doozer=redisdial")

@@ -17,6 +17,9 @@ import (
 // mixedFaults are the faults for groups whose programs have different versions.
 var mixedFaults = []string{"kill-redis", "kill-both", "cut-master", "empty-restart", "switch", "restart-redis"}
 
+// releasedAgent is the program of the previous release.
+const releasedAgent = "doozer-0.4.0"
+
 // installed returns the path of a program that ./install has installed.
 func installed(t *testing.T, name string) string {
 	t.Helper()
@@ -68,7 +71,7 @@ func TestMixedServers(t *testing.T) {
 // TestMixedAgents runs agents beside released agents, with a master of each kind.
 func TestMixedAgents(t *testing.T) {
 	need.Tier(t, need.Long)
-	released := installed(t, "doozer-0.3.0")
+	released := installed(t, releasedAgent)
 	for _, old := range []string{"a", "bc"} {
 		t.Run("released "+old, func(t *testing.T) {
 			g := start(t, fault{equip: func(h *host) {

@@ -24,12 +24,17 @@ func useCeleryPython(t *testing.T) {
 	t.Setenv("PATH", filepath.Dir(path)+":"+os.Getenv("PATH"))
 }
 
-// startCelery starts a worker of Celery. It returns a function that sends a job from a new
-// process, and waits until the worker has run it.
-func startCelery(t *testing.T, _ *group, ports []string) func(job string) {
+// useCelery sets the environment for tasks.py.
+func useCelery(t *testing.T, ports []string) {
 	useCeleryPython(t)
 	t.Setenv("BROKER", "sentinel://"+strings.Join(ports, ";sentinel://"))
 	t.Setenv("PYTHONDONTWRITEBYTECODE", "1")
+}
+
+// startCelery starts a worker of Celery. It returns a function that sends a job from a new
+// process, and waits until the worker has run it.
+func startCelery(t *testing.T, _ *group, ports []string) func(job string) {
+	useCelery(t, ports)
 	app := []string{"--workdir", workersDir, "--app", "tasks"}
 	log := filepath.Join(t.TempDir(), "celery.log")
 	celery, err := cluster.StartProcess(log, "celery", append(app, "worker", "--concurrency", "1")...)

@@ -1,0 +1,99 @@
+package failover
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
+)
+
+// hostPause is the pause that the settings for production must survive.
+const hostPause = 3 * time.Second
+
+var jobSteps = []struct {
+	name string
+	do   func(g *group, master *host)
+	// stays requires that there is no failover.
+	stays bool
+	// mayLose is the number of jobs that may be lost or stuck. A crash can take one on its
+	// way to the replicas, and one on its way to the worker.
+	mayLose int
+}{
+	{name: "upgrade of the agents", do: upgradeAgents},
+	{name: "switch", do: func(g *group, _ *host) { (&trial{group: g}).mustSwitch() }},
+	{name: "pause of the host", stays: true, do: func(_ *group, m *host) {
+		m.signalGuard(syscall.SIGSTOP)
+		m.redis.Signal(syscall.SIGSTOP)
+		time.Sleep(hostPause)
+		m.redis.Signal(syscall.SIGCONT)
+		m.signalGuard(syscall.SIGCONT)
+	}},
+	{name: "pause of the network", stays: true, do: func(g *group, m *host) {
+		g.isolate(m)
+		time.Sleep(hostPause)
+		g.net.heal()
+	}},
+	{name: "kill -9 of the master", mayLose: 2, do: func(_ *group, m *host) { m.redis.Kill() }},
+}
+
+// upgradeAgents restarts one agent after another with this version, the master's last.
+func upgradeAgents(g *group, master *host) {
+	upgrade := func(h *host) {
+		h.agent = programs.Doozer(g.t)
+		h.signalGuard(syscall.SIGTERM)
+		cluster.Eventually(g.t, outcomeLimit, "the agent has exited", func() (bool, string) {
+			return !h.guard.Load().Running(), h.name
+		})
+		g.awaitRecovery()
+	}
+	for _, h := range g.hosts {
+		if h != master {
+			upgrade(h)
+		}
+	}
+	upgrade(master)
+}
+
+// TestJobs counts the lost and stuck jobs of real applications. They and the group have the
+// manual's settings, and nothing restarts a worker.
+func TestJobs(t *testing.T) {
+	need.Tier(t, need.Long)
+	released := installed(t, releasedAgent)
+	g := startSystem(t, "doozer=production", fault{equip: func(h *host) { h.agent = released }})
+	s := g.system.(*agents)
+	var sentinels []string
+	for _, port := range s.fronts {
+		sentinels = append(sentinels, "{"+ioredisAddr(port)+"}")
+	}
+	queues := []*jobQueue{
+		bullQueue(t, "BullMQ", fmt.Sprintf("name: %q, sentinels: [%s]", groupName, strings.Join(sentinels, ", "))),
+		bullQueue(t, "BullMQ behind HAProxy", ioredisAddr(startHAProxy(t, s))),
+		celeryQueue(t, s.fronts),
+	}
+	for _, step := range jobSteps {
+		for _, q := range queues {
+			q.awaitJobs(t)
+		}
+		began := time.Now()
+		failovers := g.failovers()
+		step.do(g, g.host(g.master()))
+		g.awaitRecovery()
+		for _, q := range queues {
+			q.awaitJobs(t)
+			c := q.count(g.host(g.master()).redis, began)
+			t.Logf("%s: %s: %d jobs, %d lost, %d stuck, %d ran twice; longest pause %.1f s",
+				step.name, q.name, c.added, c.lost, c.stuck, c.twice, c.pause.Seconds())
+			if c.lost+c.stuck > step.mayLose {
+				t.Errorf("%s: %d jobs of %s have not run, want at most %d", step.name, c.lost+c.stuck, q.name, step.mayLose)
+			}
+		}
+		if step.stays && g.failovers() != failovers {
+			t.Errorf("%s: there was a failover", step.name)
+		}
+	}
+}

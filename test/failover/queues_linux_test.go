@@ -1,0 +1,187 @@
+package failover
+
+import (
+	"bufio"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/doozer-store/doozer/client/failover/viewtest"
+	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+)
+
+// jobQueue is an application that adds and runs jobs all the time.
+type jobQueue struct {
+	name string
+	// holds reports whether a server still has a job that has not run.
+	holds func(s *server, job string) bool
+
+	mu    sync.Mutex // guards the fields below
+	added []string   // the acknowledged jobs since the last count
+	runs  map[string]int
+	ranAt []time.Time
+	other string // the last line that is not about a job
+}
+
+var jobLine = regexp.MustCompile(`(added|done) (job-\d+)$`)
+
+// record takes a line of the application's output.
+func (q *jobQueue) record(line string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	switch m := jobLine.FindStringSubmatch(line); {
+	case m == nil:
+		q.other = line
+	case m[1] == "added":
+		q.added = append(q.added, m[2])
+	default:
+		q.runs[m[2]]++
+		q.ranAt = append(q.ranAt, time.Now())
+	}
+}
+
+// awaitJobs waits until some jobs have been added after the call, and a later one has run.
+func (q *jobQueue) awaitJobs(t *testing.T) {
+	t.Helper()
+	q.mu.Lock()
+	skip := len(q.added) + some
+	q.mu.Unlock()
+	cluster.Eventually(t, settleLimit, q.name+" runs new jobs", func() (bool, string) {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		later := q.added[min(skip, len(q.added)):]
+		return slices.ContainsFunc(later, func(job string) bool { return q.runs[job] > 0 }), q.other
+	})
+}
+
+// stuckAfter exceeds the minute in which BullMQ recovers a job whose worker has lost it.
+const stuckAfter = 90 * time.Second
+
+// jobCount is the fate of some acknowledged jobs. Those that have not run are stuck if the
+// master has them, and lost otherwise. pause is the longest time in which no job ran.
+type jobCount struct {
+	added, lost, stuck, twice int
+	pause                     time.Duration
+}
+
+// count counts the jobs since the last call, and the pause after since.
+func (q *jobQueue) count(master *server, since time.Time) (c jobCount) {
+	q.mu.Lock()
+	jobs := q.added
+	q.added = nil
+	q.mu.Unlock()
+	cluster.Poll(stuckAfter, func() (bool, string) {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		c = jobCount{added: len(jobs), pause: longest(q.ranAt, since)}
+		for _, job := range jobs {
+			switch {
+			case q.runs[job] > 1:
+				c.twice++
+			case q.runs[job] == 1:
+			case q.holds(master, job):
+				c.stuck++
+			default:
+				c.lost++
+			}
+		}
+		return c.lost+c.stuck == 0, ""
+	})
+	return c
+}
+
+// bullQueue starts BullMQ. where has the options of ioredis that lead to the master.
+func bullQueue(t *testing.T, name, where string) *jobQueue {
+	q := &jobQueue{name: name, runs: map[string]int{}}
+	q.holds = func(s *server, job string) bool { return s.Do("EXISTS", "bull:"+name+":"+job) == "1" }
+	lines := viewtest.Script(t, workersDir, "steady.js", name, advised(t, "BullMQ")+where)
+	go func() { // ends with the script
+		for line := range lines {
+			q.record(line)
+		}
+	}()
+	return q
+}
+
+// ioredisAddr returns an address as options of ioredis.
+func ioredisAddr(addr string) string {
+	host, port, _ := net.SplitHostPort(addr)
+	return fmt.Sprintf("host: %q, port: %s", host, port)
+}
+
+func celeryQueue(t *testing.T, ports []string) *jobQueue {
+	useCelery(t, ports)
+	t.Setenv("GROUP", groupName)
+	t.Setenv("SETTINGS", advised(t, "Celery"))
+	q := &jobQueue{name: "Celery", runs: map[string]int{}}
+	q.holds = func(s *server, job string) bool {
+		return strings.Contains(s.Do("LRANGE", "celery", 0, -1)+s.Do("HVALS", "unacked"), `"`+job+`"`)
+	}
+	q.start(t, "celery", "--app", "tasks", "worker", "--concurrency", "1")
+	q.start(t, "python3", "steady.py")
+	return q
+}
+
+// start runs a program of the application until the end of the test.
+func (q *jobQueue) start(t *testing.T, program string, args ...string) {
+	cmd := exec.Command(program, args...)
+	cmd.Dir = workersDir
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd.Stderr = cmd.Stdout
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+		cmd.Wait()
+	})
+	go func() { // ends with the program
+		for lines := bufio.NewScanner(out); lines.Scan(); {
+			q.record(lines.Text())
+		}
+	}()
+}
+
+// startHAProxy starts HAProxy with the manual's configuration, and returns its address.
+func startHAProxy(t *testing.T, s *agents) string {
+	t.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin")
+	need.Program(t, "haproxy")
+	addr := loopback.Addr(t)
+	conf := strings.Replace(advised(t, "HAProxy"), "bind :6379", "bind "+addr, 1)
+	for i, n := range s.follow.View().Nodes {
+		example := fmt.Sprintf("10.0.0.%d:6379 port 9121", i+1)
+		if !strings.Contains(conf, example) {
+			t.Fatalf("the manual has no server %q", example)
+		}
+		conf = strings.Replace(conf, example, n.Addr+" addr "+strings.Replace(n.Web, ":", " port ", 1), 1)
+	}
+	file := filepath.Join(t.TempDir(), "haproxy.cfg")
+	if err := os.WriteFile(file, []byte(conf+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p, err := cluster.StartProcess(file+".log", "haproxy", "-n", "100", "-f", file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(p.Kill)
+	cluster.Eventually(t, cluster.RecoverLimit, "HAProxy has checked both replicas", func() (bool, string) {
+		log := cluster.Tail(file+".log", 20)
+		return strings.Count(log, "is DOWN") >= 2, log
+	})
+	return addr
+}
