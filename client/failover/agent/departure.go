@@ -50,7 +50,7 @@ func (a *Agent) leave(ctx context.Context, s *failover.Situation) bool {
 	case !r.Writable() || !s.View.Fresh || s.Session == "":
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	ctx, cancel := context.WithTimeout(ctx, signOffLimit)
 	defer cancel()
 	_, err := a.cfg.Store.Txn(ctx, client.Txn{
 		If: []client.Cond{client.Unchanged(a.paths.Register(), s.View.Epoch)},

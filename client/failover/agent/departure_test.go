@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -154,6 +155,30 @@ func TestMaintenanceDuringSwitch(t *testing.T) {
 	if files := promoted.savedFiles(); len(files) != 1 {
 		t.Errorf("the promoted server has saved %q, want one copy", files)
 	}
+}
+
+// TestShutdownDuringSwitch stops both servers after the master has become a replica, and before
+// its successor is promoted.
+func TestShutdownDuringSwitch(t *testing.T) {
+	t.Parallel()
+	g := newGroupWith(t, 2, nil, func(n *node) {
+		n.cfg.Step = func(act failover.Action) error {
+			if strings.Contains(act.Why, "was not completed") {
+				return errors.New("the host shuts down")
+			}
+			return nil
+		}
+	}, "appendonly yes")
+	m, v := g.awaitRecords(0)
+	next := g.others(m)[0]
+	next.redis.Do("ACL", "SETUSER", "default", "-replicaof", "-psync", "-sync")
+	m.switchOff()
+	next.shutDown()
+	next.stop()
+	m.switchOn()
+	next.switchOn()
+	g.awaitRecords(v.Epoch)
+	g.checkNothingSaved()
 }
 
 // TestTargetStaysForSwitch checks that an agent does not leave a switch to its node, whether or

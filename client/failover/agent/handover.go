@@ -41,6 +41,7 @@ func (a *Agent) handOver(ctx context.Context, v *failover.View, act failover.Act
 		}
 		if err != nil {
 			a.state.recordOrigin(v, &own)
+			a.handover.recordDemotion()
 			return err
 		}
 		return a.state.positions.handedOver(&a.state.own, &own)
@@ -48,6 +49,7 @@ func (a *Agent) handOver(ctx context.Context, v *failover.View, act failover.Act
 	if paused {
 		a.handover.resume(ctx, false)
 	}
+	a.handover.recordDemotion()
 	a.state.expire()
 	a.handover.fail(v.Epoch, act.Addr, err)
 	if a.departure.begun() {
@@ -75,6 +77,19 @@ type handover struct {
 	epoch int64
 	at    time.Time
 	why   string
+	// demoted is the INFO with which this Redis became a replica in the last transfer, or nil.
+	demoted info
+}
+
+// recordDemotion is for a switch that was not completed, as when all servers shut down at once.
+// If this Redis has become a replica, it has the last write of its history.
+func (h *handover) recordDemotion() {
+	if h.demoted == nil {
+		return
+	}
+	if err := h.state.positions.demoted(h.state.own.RunID, h.demoted); err != nil {
+		h.log.Warn("recording the position of Redis failed", "err", err)
+	}
 }
 
 // fail records that a switch to addr failed. The action itself has succeeded, since
@@ -114,6 +129,7 @@ func (h *handover) resume(ctx context.Context, over bool) {
 // state. paused reports that writes may be paused. published is the last report of the
 // target's agent. cantSave reports that this Redis can't save its data.
 func (h *handover) transfer(ctx context.Context, target *server, published *failover.Stat, cantSave bool) (own failover.Own, paused bool, err error) {
+	h.demoted = nil
 	// Connect to the target before pausing writes.
 	process, err := target.info(ctx)
 	if err != nil {
@@ -162,6 +178,7 @@ func (h *handover) transfer(ctx context.Context, target *server, published *fail
 	if at, err = h.redis.demote(ctx, addr); err != nil {
 		return own, true, err
 	}
+	h.demoted = at
 	// Redis itself may have written pings and expired keys in between. These must
 	// arrive too.
 	if !sameOffset(at, there) {

@@ -115,6 +115,9 @@ const (
 	shutdownPause = 20 * time.Millisecond
 	// leaveLimit limits how long an agent that is stopping waits for a switch.
 	leaveLimit = 5 * time.Second
+	// signOffLimit bounds the last write of a replica's agent. Without a response,
+	// it leaves anyway.
+	signOffLimit = time.Second
 	// leaveTries is the number of attempts to hand over.
 	leaveTries = 3
 	// syncDelayS is the maximum time in seconds that a master waits for more

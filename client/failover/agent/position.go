@@ -39,7 +39,7 @@ type position struct {
 	// received a full copy after it was at this position, or had no such file. The
 	// new data is not in the file until Redis has rewritten it.
 	Old bool `json:"old,omitempty"`
-	// Final reports that the process is a master that accepts no more writes.
+	// Final reports that the process was the master of ReplID, and accepts no more writes.
 	Final bool `json:"final,omitempty"`
 }
 
@@ -149,6 +149,16 @@ func (m *positionFile) handedOver(o, next *failover.Own) error {
 		return nil
 	}
 	return m.write(position{RunID: o.RunID, Replica: true, ReplID: next.ReplID, Offset: next.Second - 1, Size: m.size.synced})
+}
+
+// demoted records the final position of a master, from the INFO with which it became a replica.
+func (m *positionFile) demoted(runID string, in info) error {
+	o := in.own()
+	if !o.Log || m.last.Old || m.copied {
+		return nil
+	}
+	m.size.observe(in, true, time.Now())
+	return m.write(position{RunID: runID, Replica: true, ReplID: o.ReplID, Offset: o.Offset, Size: m.size.synced, Final: true})
 }
 
 // disown records that the data of Redis is no longer just a replica's.

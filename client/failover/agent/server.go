@@ -102,7 +102,7 @@ func (s *server) getInt(ctx context.Context, name string) (int, error) {
 // command is a command of Redis with its arguments.
 type command []any
 
-// then runs commands and returns the replication section of INFO after them, in one
+// then runs commands and returns INFO on replication and persistence after them, in one
 // round trip. Of the commands, only the last one has to succeed.
 func (s *server) then(ctx context.Context, commands ...command) (info, error) {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
@@ -112,7 +112,7 @@ func (s *server) then(ctx context.Context, commands ...command) (info, error) {
 	for _, c := range commands {
 		last = p.Do(ctx, c...)
 	}
-	text := p.Info(ctx, "replication")
+	text := p.Info(ctx, "replication", "persistence")
 	_, _ = p.Exec(ctx) // each command has its own error
 	return parseInfo(text.Val()), cmp.Or(last.Err(), text.Err())
 }
@@ -125,7 +125,7 @@ func (s *server) replicaOf(ctx context.Context, addr string) error {
 func (s *server) fence(ctx context.Context) error { return s.replicaOf(ctx, fenceAddr) }
 
 // demote makes Redis a replica of addr and disconnects its clients, in one step. It
-// returns the replication section of INFO. REPLICAOF alone sends blocked clients the
+// returns the same INFO as then does. REPLICAOF alone sends blocked clients the
 // error UNBLOCKED, at which Celery's workers exit. Redis executes the commands of one
 // packet without a pause, so the agent needs no right to MULTI.
 func (s *server) demote(ctx context.Context, addr string) (info, error) {

@@ -23,7 +23,7 @@ func put(t *testing.T, st session.Store, path string, value []byte) int64 {
 }
 
 // putSession writes the session "x", which gets no heartbeats. The returned function checks
-// that the session has ended exactly if it belongs to the agent of n1.
+// that the session is gone exactly if it belongs to the agent of n1.
 func putSession(t *testing.T, st session.Store, who string, ttlMs int) (check func()) {
 	put(t, st, session.PathOf("x"), fmt.Appendf(nil, `{"v": 1, "ttl_ms": %d, "who": %q}`, ttlMs, who))
 	return func() {
