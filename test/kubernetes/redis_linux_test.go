@@ -15,7 +15,7 @@ var redisPods = []string{"doozer-redis-0", "doozer-redis-1", "doozer-redis-2"}
 // TestRedis types the section of docs/redis.md on three machines, which also run the nodes. A
 // client adds jobs all the time, and each step prints the lost ones and the longest pause.
 //
-// The test has a sandbox of its own, because it cuts a machine's power and needs kube-proxy.
+// The test has a separate sandbox, because it cuts a machine's power and needs kube-proxy.
 // An image of conda-forge's Redis stands in for that of Docker Hub.
 func TestRedis(t *testing.T) {
 	need.Tier(t, need.Long)
@@ -42,7 +42,7 @@ func TestRedis(t *testing.T) {
 	t.Run("cache", func(t *testing.T) { testRedisCache(newNamespace(t, 4, 5, 6)) })
 }
 
-// buildRedisImages pushes the image of doozer, and those of the servers that
+// buildRedisImages pushes images of doozer, and of the servers that
 // test/failover/install provides. The latter also have the writer.
 func buildRedisImages(t *testing.T) {
 	sh := shell{T: t, dir: "../.."}

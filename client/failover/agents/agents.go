@@ -23,6 +23,8 @@ const (
 	restartPause = 5 * time.Second
 	// storePause is the pause between attempts to reach the store.
 	storePause = time.Second
+	// remindEvery is the number of attempts after which the reason for a wait is logged again.
+	remindEvery = 60
 )
 
 // Config configures a process with one or more agents. A port whose listener is nil
@@ -184,7 +186,7 @@ func announced(lis net.Listener, announce string) string {
 // returns nil if ctx is done first.
 func await(ctx context.Context, log *slog.Logger, fn func() error) error {
 	logged := ""
-	for {
+	for attempt := 0; ; attempt++ {
 		err := fn()
 		var why string
 		switch {
@@ -197,7 +199,7 @@ func await(ctx context.Context, log *slog.Logger, fn func() error) error {
 		default:
 			return err
 		}
-		if why != logged {
+		if why != logged || attempt%remindEvery == 0 {
 			log.Warn(why, "err", err)
 			logged = why
 		}

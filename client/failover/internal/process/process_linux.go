@@ -32,24 +32,30 @@ type Process struct {
 // Find returns the process that INFO describes if it runs on this host. It must
 // be a Redis that listens on the port, and addr, the remote end of a connection
 // to it, must be an address of this host. dir is the directory of its data.
+//
+// Otherwise the Pid of the result is 0. Saving may still work, since containers can share dir.
 func Find(addr net.Addr, dir string, in map[string]string) Process {
 	pid, err := strconv.Atoi(in["process_id"])
-	if err != nil || pid <= 1 || !isLocal(addr) {
-		return Process{}
-	}
-	name, err := programOf(in["process_id"])
-	if err != nil || !strings.Contains(name, "redis") && !strings.Contains(name, "valkey") {
+	if err != nil || pid < 1 {
 		return Process{}
 	}
 	temp := "temp-" + in["process_id"] + ".rdb"
+	unknown := Process{files: []string{filepath.Join(dir, temp)}}
+	if !isLocal(addr) {
+		return unknown
+	}
+	name, err := programOf(in["process_id"])
+	if err != nil || !strings.Contains(name, "redis") && !strings.Contains(name, "valkey") {
+		return unknown
+	}
 	p := Process{Pid: pid, files: []string{filepath.Join("/proc", in["process_id"], "cwd", temp), filepath.Join(dir, temp)}}
 	fields := p.stat()
 	if len(fields) < 20 {
-		return Process{}
+		return unknown
 	}
 	p.start = fields[19]
 	if !p.serves(in) {
-		return Process{}
+		return unknown
 	}
 	return p
 }
@@ -166,6 +172,9 @@ var ErrUnknown = errors.New("its process is not known to be on this host")
 func (p Process) Kill(ctx context.Context) (sent bool, err error) {
 	if p.Pid == 0 {
 		return false, ErrUnknown
+	}
+	if p.Pid == 1 {
+		return false, errors.New("the first process of a container ignores SIGKILL from inside")
 	}
 	fd, err := unix.PidfdOpen(p.Pid, 0)
 	if errors.Is(err, unix.ESRCH) {

@@ -90,4 +90,20 @@ func TestProcessByItsSocket(t *testing.T) {
 	}
 }
 
+// TestInContainer checks what an agent can do with the first process of another container.
+func TestInContainer(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(dir+"/temp-1.rdb", []byte("REDIS"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p := Find(tcpAddr("127.0.0.1:1"), dir, map[string]string{"process_id": "1", "tcp_port": "1"})
+	if p.Pid != 0 || p.Saving() != 5 {
+		t.Errorf("process %d has saved %d bytes, want an unknown process with 5", p.Pid, p.Saving())
+	}
+	// No process has this start, so a signal is never sent.
+	if sent, err := (Process{Pid: 1, start: "never"}).Kill(t.Context()); sent || err == nil {
+		t.Errorf("Kill = %t, %v; want an error", sent, err)
+	}
+}
+
 func tcpAddr(addr string) net.Addr { return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(addr)) }

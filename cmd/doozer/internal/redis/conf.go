@@ -258,7 +258,7 @@ func (c *command) redisInit(ctx context.Context, group string, nodes int, args [
 	})
 }
 
-// pauseAdvice says which pause replaces the master. A pause can begin just before a heartbeat
+// pauseAdvice names the pause that replaces the master. A pause can begin just before a heartbeat
 // is due, so the session may outlast only half of its TTL.
 func pauseAdvice(group string, conf failover.Conf) string {
 	ttl := conf.TTL().Seconds()
