@@ -88,8 +88,12 @@ func TestJobs(t *testing.T) {
 			c := q.count(g.host(g.master()).redis, began)
 			t.Logf("%s: %s: %d jobs, %d lost, %d stuck, %d ran twice; longest pause %.1f s",
 				step.name, q.name, c.added, c.lost, c.stuck, c.twice, c.pause.Seconds())
-			if c.lost+c.stuck > step.mayLose {
-				t.Errorf("%s: %d jobs of %s have not run, want at most %d", step.name, c.lost+c.stuck, q.name, step.mayLose)
+			limit := step.mayLose
+			if !step.stays {
+				limit = max(limit, q.drops)
+			}
+			if c.lost+c.stuck > limit {
+				t.Errorf("%s: %d jobs of %s have not run, want at most %d", step.name, c.lost+c.stuck, q.name, limit)
 			}
 		}
 		if step.stays && g.failovers() != failovers {

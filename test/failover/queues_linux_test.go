@@ -26,6 +26,8 @@ type jobQueue struct {
 	name string
 	// holds reports whether a server still has a job that has not run.
 	holds func(s *server, job string) bool
+	// drops is the number of jobs that the worker itself can drop when it is disconnected.
+	drops int
 
 	mu    sync.Mutex // guards the fields below
 	added []string   // the acknowledged jobs since the last count
@@ -124,7 +126,8 @@ func celeryQueue(t *testing.T, ports []string) *jobQueue {
 	useCelery(t, ports)
 	t.Setenv("GROUP", groupName)
 	t.Setenv("SETTINGS", advised(t, "Celery"))
-	q := &jobQueue{name: "Celery", runs: map[string]int{}}
+	// Celery pops a job, and then records it with a second write. If that fails, the job is gone.
+	q := &jobQueue{name: "Celery", drops: 1, runs: map[string]int{}}
 	q.holds = func(s *server, job string) bool {
 		return strings.Contains(s.Do("LRANGE", "celery", 0, -1)+s.Do("HVALS", "unacked"), `"`+job+`"`)
 	}
