@@ -104,7 +104,7 @@ func (b *brokenBackups) reset() {
 // reachableNodes returns the nodes of the client's cluster that respond, at least one.
 // With named, it returns only nodes of the target.
 func (c *Client) reachableNodes(ctx context.Context, named bool) ([]NodeStatus, error) {
-	all, err := c.Status(ctx)
+	all, err := c.statusByAddr(ctx)
 	if err != nil {
 		return nil, reasonOf(err)
 	}
@@ -116,7 +116,7 @@ func (c *Client) reachableNodes(ctx context.Context, named bool) ([]NodeStatus, 
 	if len(nodes) == 0 {
 		return nil, c.router.Nodes.Describe()
 	}
-	return nodes, nil
+	return c.withoutDuplicates(nodes), nil
 }
 
 // backupRank orders the nodes for a backup. Backup tries the lowest rank first.

@@ -30,6 +30,12 @@ import (
 //
 // Status itself only fails with the error of ctx or with ErrClosed.
 func (c *Client) Status(ctx context.Context) ([]NodeStatus, error) {
+	list, err := c.statusByAddr(ctx)
+	return c.withoutDuplicates(list), err
+}
+
+// statusByAddr is like Status, but lists a node once for each of its known addresses.
+func (c *Client) statusByAddr(ctx context.Context) ([]NodeStatus, error) {
 	if c.life.Err() != nil {
 		return nil, &OpError{Op: "status", Err: ErrClosed}
 	}
@@ -48,8 +54,13 @@ func (c *Client) Status(ctx context.Context) ([]NodeStatus, error) {
 	if err != nil {
 		return nil, &OpError{Op: "status", Err: err}
 	}
-	// Remove duplicates: an address whose id was unknown may belong to a node that
-	// is already listed. Ids are only comparable within a cluster.
+	return list, nil
+}
+
+// withoutDuplicates keeps one status of each node: an address whose id was unknown may
+// belong to a node that is already listed.
+func (c *Client) withoutDuplicates(list []NodeStatus) []NodeStatus {
+	// Ids are only comparable within a cluster.
 	type key struct {
 		cluster string
 		id      uint64
@@ -74,7 +85,7 @@ func (c *Client) Status(ctx context.Context) ([]NodeStatus, error) {
 		again := s.ID != 0 && (listed[k] || !s.Reachable && answers[k])
 		listed[k] = listed[k] || !again
 		return again
-	}), nil
+	})
 }
 
 // refreshMembers updates the table of nodes, which is often out of date when Status

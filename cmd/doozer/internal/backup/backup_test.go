@@ -2,12 +2,16 @@ package backup
 
 import (
 	"bytes"
+	"context"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
@@ -39,6 +43,29 @@ func TestTimeout(t *testing.T) {
 			})
 		}
 	}
+}
+
+// TestLocalByOtherName covers a node that is not named by its advertised address, as with localhost.
+func TestLocalByOtherName(t *testing.T) {
+	doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
+		const otherName = "zone.test:8046" // sorts after the advertised address
+		survivor := c.Leader()
+		for _, lost := range clitest.Others(c, survivor) {
+			lost.Crash()
+		}
+		dial := grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+			return c.Dial(ctx, strings.Replace(addr, otherName, survivor.Addr(), 1))
+		})
+		db, err := client.Open(t.Context(), otherName, client.WithDialOptions(dial))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Close()
+		var saved bytes.Buffer
+		if err := db.Backup(t.Context(), &saved, client.Local()); err != nil || saved.Len() == 0 {
+			t.Errorf("%d bytes, %v", saved.Len(), err)
+		}
+	})
 }
 
 func TestBackupMakesNoCheckpoint(t *testing.T) {
