@@ -67,8 +67,11 @@ func inNewDir(dir string, fill func(dir string) error) error {
 // also lacks an identity, no node starts there, and another restore starts over.
 const restoringFile = "restoring"
 
-// leftovers returns the files of an interrupted restore in a directory. Any other
-// file is an error.
+// joinFile is all that a node writes while it waits to join; see datadir.JoinIncarnation.
+const joinFile = "join.json"
+
+// leftovers returns the files that an interrupted restore, or a node that only waited to
+// join, has left in a directory. Any other file is an error.
 func leftovers(dir string) (left []string, err error) {
 	there, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -81,6 +84,8 @@ func leftovers(dir string) (left []string, err error) {
 	for _, e := range there {
 		switch name := e.Name(); {
 		case name == datadir.LockFile, name == "lost+found": // lost+found is in the root of a mounted file system
+		case name == joinFile, name == joinFile+".new":
+			left = append(left, name)
 		case half && (name == restoringFile || name == datadir.LogDir || name == oldDir ||
 			strings.HasPrefix(name, datadir.StateFile) || strings.HasPrefix(name, datadir.IdentityFile)):
 			left = append(left, name)

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -76,6 +77,42 @@ func TestNewDir(t *testing.T) {
 	}
 	if err := inNewDir(dir, fill(nil)); err == nil || !strings.Contains(err.Error(), "it has "+datadir.StateFile) {
 		t.Errorf("into a directory with data: %v", err)
+	}
+}
+
+// TestNewDirAfterJoin checks that a restore takes the directory of a joining node only if that
+// node has stopped, and was never admitted.
+func TestNewDirAfterJoin(t *testing.T) {
+	dir := t.TempDir()
+	fill := func(string) error { return nil }
+	join := func() []byte {
+		incarnation, err := datadir.JoinIncarnation(dir, "a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return incarnation
+	}
+	lock, err := datadir.Lock(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	first := join()
+	if err := inNewDir(dir, fill); err == nil || !bytes.Equal(join(), first) {
+		t.Errorf("the restore took the directory of a running node: %v", err)
+	}
+	halfWritten := os.WriteFile(filepath.Join(dir, joinFile+".new"), nil, 0o600)
+	if err := errors.Join(halfWritten, lock.Close(), inNewDir(dir, fill)); err != nil {
+		t.Fatalf("after the node has stopped: %v", err)
+	}
+	second := join()
+	if bytes.Equal(second, first) {
+		t.Error("the restore kept the node's file")
+	}
+	if err := os.WriteFile(filepath.Join(dir, datadir.IdentityFile), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := inNewDir(dir, fill); err == nil || !bytes.Equal(join(), second) {
+		t.Errorf("the restore took the directory of an admitted node: %v", err)
 	}
 }
 
