@@ -96,8 +96,12 @@ func TestRestoreBesideOldNodes(t *testing.T) {
 		c.ready()
 		cfg := c.restored(t, "a")[0]
 		c.stop("a")
-		if _, err := Start(cfg); err == nil || !strings.Contains(err.Error(), "still serves this cluster") {
-			t.Fatalf("started beside b and c: %v", err)
+		_, refusal := Start(cfg)
+		if refusal == nil || !strings.Contains(refusal.Error(), "still serves this cluster") {
+			t.Fatalf("started beside b and c: %v", refusal)
+		}
+		if !strings.Contains(refusal.Error(), "--copy") {
+			t.Errorf("the error has no advice for a rehearsal: %v", refusal)
 		}
 		if err := c.trySet("b", "/x", "old"); err != nil {
 			t.Errorf("the old nodes no longer serve: %v", err)

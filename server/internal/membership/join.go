@@ -89,6 +89,7 @@ func (m *Member) requestJoin(r *doozerpb.JoinRequest) (*doozerpb.JoinResponse, e
 	defer cancel()
 	m.log.Info("joining a cluster", "node", r.Name, "by", m.cfg.Join, "clients", r.Addr, "peers", r.PeerAddr)
 	lastErrs := map[string]string{} // by address
+	warned := false
 	for {
 		for _, addr := range targets {
 			resp, err := m.requestJoinAt(ctx, addr, r)
@@ -102,20 +103,49 @@ func (m *Member) requestJoin(r *doozerpb.JoinRequest) (*doozerpb.JoinResponse, e
 				m.log.Warn("can't join the cluster yet", "by", addr, "err", lastErrs[addr], "tries_for", timeout)
 			}
 		}
+		remedy := joinRemedy(targets, lastErrs)
+		if remedy == remedyNoStore && !warned {
+			m.log.Warn(remedy)
+			warned = true
+		}
 		select {
 		case <-ctx.Done():
 			var all []string
-			remedy := "; use the client addresses of running nodes, such as h1:8046"
 			for _, addr := range targets {
 				all = append(all, addr+": "+lastErrs[addr])
-				if !strings.HasPrefix(lastErrs[addr], "dial ") { // a node runs there and has reported the problem
-					remedy = ""
-				}
 			}
-			return nil, fmt.Errorf("--join: no node admits this one: %s%s", strings.Join(all, "; "), remedy)
+			if remedy != "" {
+				all = append(all, remedy)
+			}
+			return nil, fmt.Errorf("--join: no node admits this one: %s", strings.Join(all, "; "))
 		case <-time.After(registerRetry):
 		}
 	}
+}
+
+// The errors for an address in --join whose node has no store.
+const (
+	joinsItself = "that is this node itself: use the address of a running member"
+	joinsToo    = "that node is about to join, too: use the address of a running member"
+)
+
+// remedyNoStore covers all causes, because an empty node can't tell a new store from a lost one.
+const remedyNoStore = "found no store to join: start a node that has the data, or restore a backup if none has; " +
+	"if the cluster has never run, omit --join (in Kubernetes, founded.yaml was listed too early)"
+
+// joinRemedy returns advice for the last errors of all targets. It returns "" if one of them
+// may be a member, whose error then has the problem.
+func joinRemedy(targets []string, lastErrs map[string]string) string {
+	remedy := "use the client addresses of running nodes, such as h1:8046"
+	for _, addr := range targets {
+		switch text := lastErrs[addr]; {
+		case text == joinsItself, text == joinsToo:
+			remedy = remedyNoStore
+		case !strings.HasPrefix(text, "dial "):
+			return ""
+		}
+	}
+	return remedy
 }
 
 // joinHint returns the command that admits a node with a certificate of the user's
@@ -141,9 +171,9 @@ func (m *Member) requestJoinAt(ctx context.Context, addr string, r *doozerpb.Joi
 	case err != nil:
 		return nil, err
 	case bytes.Equal(who.GetIncarnation(), r.GetIncarnation()): // a name may resolve to another address next time
-		return nil, status.Error(codes.Unavailable, "that is this node itself: use the address of a running member")
+		return nil, status.Error(codes.Unavailable, joinsItself)
 	case h == nil:
-		return nil, status.Error(codes.Unavailable, "that node is about to join, too: use the address of a running member")
+		return nil, status.Error(codes.Unavailable, joinsToo)
 	case h.GetLeader() == 0 && h.GetAgeMs() >= uint64(history.LeaderTimeout.Milliseconds()):
 		return nil, status.Error(codes.Unavailable,
 			"it has no leader: start the voters that are down; if the disks of a majority are lost, see 'doozerd recover --help'")

@@ -44,6 +44,27 @@ func TestJoinByNewcomer(t *testing.T) {
 	}
 }
 
+// TestJoinRemedy checks that a node suggests a new store only if no member may have answered.
+func TestJoinRemedy(t *testing.T) {
+	const down = "dial tcp: connection refused"
+	for _, c := range []struct {
+		a, b    string
+		noStore bool
+	}{
+		{joinsItself, joinsToo, true},
+		{joinsItself, down, true},
+		{down, joinsToo, true},
+		{down, down, false},
+		{joinsItself, "it has no leader", false},
+		{"no answer in time", joinsToo, false},
+	} {
+		got := joinRemedy([]string{"a", "b"}, map[string]string{"a": c.a, "b": c.b})
+		if (got == remedyNoStore) != c.noStore {
+			t.Errorf("after %q and %q, the remedy is %q", c.a, c.b, got)
+		}
+	}
+}
+
 // TestJoinPastSilentMachine checks that an address where nothing answers delays a
 // new node only briefly, since --join may list others.
 func TestJoinPastSilentMachine(t *testing.T) {

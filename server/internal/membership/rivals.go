@@ -64,7 +64,8 @@ func (m *Member) Claim(machine *state.Machine, lis *ports.Port) error {
 			return r.id.Save(r.cfg.DataDir)
 		case history.Blocked:
 			return fmt.Errorf("the node at %s still serves this cluster, without the restored data: "+
-				"stop all old nodes first, or use the old data directory again", addr)
+				"stop all old nodes first, or use the old data directory again; "+
+				"for a rehearsal, leave them running and restore with --copy", addr)
 		case history.Lost:
 			stop()
 			_ = lis.Close() // other claimants no longer wait for this node
