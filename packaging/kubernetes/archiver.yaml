@@ -26,6 +26,7 @@ spec:
   template:
     metadata:
       labels: {app: doozer-archive}
+      annotations: {kubectl.kubernetes.io/default-container: archive}
     spec:
       automountServiceAccountToken: false
       securityContext:
@@ -40,9 +41,16 @@ spec:
           imagePullPolicy: IfNotPresent
           command: [doozer, archive, /archive/doozer, --every=6h, --keep=30d, "--web=:8010"]
           env:
-            - {name: DOOZER_URI, value: /etc/doozer/key}
+            # The nodes of this namespace, even if the key file names others.
+            - name: DOOZER_URI
+              value: doozer:?ca=doozer-0.doozer:8046&ca=doozer-1.doozer:8046&ca=doozer-2.doozer:8046&key=/etc/doozer/key
           ports:
             - {name: web, containerPort: 8010}
+          # Without this, a rollout succeeds although the archiver exits at each start.
+          readinessProbe:
+            httpGet: {path: /metrics, port: web}
+            initialDelaySeconds: 5
+            periodSeconds: 5
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -54,7 +62,9 @@ spec:
           volumeMounts:
             - {name: archive, mountPath: /archive}
             - {name: key, mountPath: /etc/doozer, readOnly: true}
+            - {name: tmp, mountPath: /tmp} # for 'doozerd look'
       volumes:
+        - {name: tmp, emptyDir: {}}
         - name: key
           secret: {secretName: doozer-archive, defaultMode: 0400}
   volumeClaimTemplates:

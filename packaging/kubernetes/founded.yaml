@@ -1,5 +1,6 @@
-# Apply this once the cluster serves. From then on, a pod with an empty volume joins the others,
-# and never starts a new store. Pods read it when they start, so it needs no rollout.
+# Add this to the resources in kustomization.yaml once the cluster serves. From then on, a pod with
+# an empty volume joins the others, and never starts a new store. Pods read it when they start, so
+# it needs no rollout.
 apiVersion: v1
 kind: ConfigMap
 metadata:
