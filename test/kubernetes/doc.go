@@ -16,8 +16,13 @@
 //
 //	DOOZER_TEST_TIER=3 go test -v -timeout 1h ./test/kubernetes -run Kubernetes/round -old-probe
 //
+// The subtest "disaster" copies the archive to 'rclone serve s3', and rehearses beside the writer.
+// It then deletes the namespace with its volumes, and restores from the bucket. It prints the lost
+// writes, the number of commands, and the time until the first write.
+//
 // The sandbox can't show:
 //
+//   - Docker Hub's image of Debian. A system from debootstrap takes its place.
 //   - Enforced limits on memory and processors, because it has no control groups.
 //   - A CSI driver. Volumes are directories in memory that follow their pod at once.
 //   - Services with a cluster IP, network policies and service meshes.

@@ -30,6 +30,9 @@ func TestKubernetes(t *testing.T) {
 	t.Run("round-2", func(t *testing.T) { testRound(newNamespace(t, 2, 4, 5), "doozer:?srv=doozer&key="+keyFile) })
 	t.Run("round-3", func(t *testing.T) { testRound(newNamespace(t, 3, 4, 5), "doozer:?ca=doozer:8046&key="+keyFile) })
 	t.Run("upgrade", func(t *testing.T) { testUpgrade(newNamespace(t, 4, 3, 5)) })
+	t.Run("from-040", func(t *testing.T) { testFrom040(newNamespace(t, 1, 3, 4)) })
+	t.Run("gitops", func(t *testing.T) { testGitOps(newNamespace(t, 1, 2, 5)) })
+	t.Run("disaster", func(t *testing.T) { testDisaster(newNamespace(t, 2, 3, 4)) })
 	t.Run("machines", func(t *testing.T) { testMachines(newNamespace(t, 1, 2, 6)) })
 	t.Run("laptop", func(t *testing.T) { testLaptop(newNamespace(t, 5)) })
 }
@@ -92,7 +95,8 @@ func testUpgrade(n namespace) {
 		n.startWriter(keyFile)
 	})
 	n.withoutOutage("upgrade", func(n namespace) {
-		n.replacePods(func() { n.follow("Upgrade from 0.3.0's manifest") }, threePods...)
+		n.listFounded()
+		n.replacePods(func() { n.enter(sectionOf(n.T, "docs/upgrading.md", "The Kubernetes manifest")...) }, threePods...)
 		n.follow("Start the archiver")
 		n.run("mkdir ~/doozer-keys; mv cluster.key *.node ~/doozer-keys; mv key ~/doozer-keys/admin.key")
 	})
@@ -141,7 +145,7 @@ func testMachines(n namespace) {
 		pod := onN6(n)
 		n.addMachines(3)
 		shell{T: n.T}.run("./sandbox --cut 6")
-		n.replacePods(func() { n.enter(n.section("Lost volumes and dead machines", "worker-2", "n6", "doozer-1", pod)...) }, pod)
+		n.replacePods(func() { n.enter(n.section("Lost volumes and dead machines", "worker-2", "n6", "doozer-1", pod)[:2]...) }, pod)
 	})
 	blocks := n.section("Five voters and back")
 	n.withoutOutage("five voters", func(n namespace) {
@@ -163,16 +167,35 @@ func testLaptop(n namespace) {
 		n.follow("Start the archiver")
 		n.follow("Run a client")
 	})
-	n.withoutOutage("web UI", openWebUI)
+	n.withoutOutage("own name", useOwnName)
+	n.withoutOutage("look", look)
 	n.withoutOutage("Prometheus", scrape)
 	n.withOutage("restore a file", restoreFile)
 	n.withOutage("restore the archive", restoreArchive)
 }
 
-func openWebUI(n namespace) {
-	blocks := n.section("Open the web UI")
-	token := n.run("%s", blocks[0].script)
-	n.start("%s", blocks[1].script)
+const inArchiver = "kubectl exec doozer-archive-0 -- "
+
+// look reads a file from the archive, in the archiver's pod.
+func look(n namespace) {
+	n.awaitArchive(n.run(inPod + "rev"))
+	n.start(inArchiver + "doozerd look /archive/doozer >look.log")
+	n.await("teal", inArchiver+`doozer -a "$(grep -o '/tmp/.*/key' look.log)" get /app/color`)
+}
+
+func (n namespace) awaitArchive(rev string) {
+	n.await("true", inArchiver+"doozer archive /archive/doozer --list -o json | jq '.to >= %s'", rev)
+}
+
+func useOwnName(n namespace) {
+	blocks := n.section("Work under your own name")
+	n.enter(blocks[0])
+	n.start("%s >forward.log", strings.TrimSpace(blocks[1].script))
+	n.await("8046", "cat forward.log")
+	if log := n.run("%s", blocks[2].script); !strings.Contains(log, " ann") {
+		n.Errorf("the history does not name ann:\n%s", log)
+	}
+	token := n.run("%s", blocks[3].script)
 	n.await("<title>", "curl -fsSk https://localhost:8000/")
 	n.await("teal", "curl -fsSk -H 'authorization: Bearer %s' https://localhost:8000/v1/files/app/color", token)
 }
@@ -207,11 +230,10 @@ func restoreFile(n namespace) {
 }
 
 func restoreArchive(n namespace) {
-	const inArchiver = "kubectl exec doozer-archive-0 -- "
 	saved := len(n.events())
 	blue := n.run(inPod + "set /app/color blue")
 	red := n.run(inPod + "set /app/color red")
-	n.await("true", inArchiver+"doozer archive /archive/doozer --list -o json | jq '.to >= %s'", red)
+	n.awaitArchive(red)
 	n.replace("restore-archive/job.yaml", regexp.MustCompile(`# - --to=.*`), "- --to="+blue)
 	n.restore(n.section("Restore")[2], saved, "blue")
 	n.await("whole", inArchiver+"doozerd verify /archive/doozer")
@@ -225,7 +247,7 @@ func (n namespace) restore(source block, saved int, color string) {
 	for _, w := range only(n.events()[saved:], "wrote") {
 		n.undone[w.detail] = true
 	}
-	n.enter(source, blocks[3])
+	n.enter(source, blocks[4])
 	if got := n.run(inPod + "get /app/color"); got != color {
 		n.Errorf("after the restore, the color is %q, want %q", got, color)
 	}

@@ -34,10 +34,7 @@ func newNamespace(t *testing.T, machines ...int) namespace {
 		undone:   map[string]bool{},
 	}
 	shell{T: t}.run(`cp -r ../../packaging/kubernetes %[1]q; cp "$KUBECONFIG" %[1]q/config`, home)
-	n.run(`kubectl create namespace %[1]s
-		kubectl label namespace %[1]s pod-security.kubernetes.io/enforce=restricted
-		kubectl annotate namespace %[1]s scheduler.alpha.kubernetes.io/node-selector=%[1]s=yes
-		kubectl config set-context --current --namespace %[1]s`, n.name)
+	n.create()
 	n.addMachines(machines...)
 	n.edit("image/kustomization.yaml", n.section("Build the image")[1])
 	n.staggerCaches()
@@ -48,6 +45,19 @@ func newNamespace(t *testing.T, machines ...int) namespace {
 		n.run("kubectl delete namespace %s --wait=false", n.name) // the others need the processors
 	})
 	return n
+}
+
+// create creates the namespace, and makes it kubectl's current one.
+func (n namespace) create() {
+	n.run(`kubectl create namespace %[1]s
+		%[2]s
+		kubectl config set-context --current --namespace %[1]s`, n.name, n.restrict(n.name))
+}
+
+// restrict returns commands that keep the pods of a namespace unprivileged, and on n's machines.
+func (n namespace) restrict(name string) string {
+	return fmt.Sprintf("kubectl label namespace %[1]s pod-security.kubernetes.io/enforce=restricted; "+
+		"kubectl annotate namespace %[1]s scheduler.alpha.kubernetes.io/node-selector=%[2]s=yes", name, n.name)
 }
 
 func (n namespace) addMachines(machines ...int) {
@@ -87,7 +97,7 @@ func (n namespace) logPods() {
 	out, err := n.try(`kubectl get pods,pvc -o wide
 		kubectl get events --field-selector type=Warning | tail -n 20
 		for pod in $(kubectl get pods -l 'app' -o name) job/doozer-restore; do
-			kubectl logs --prefix --tail 25 $pod 2>&1 || true
+			kubectl logs --all-containers --prefix --tail 25 $pod 2>&1 || true
 		done`)
 	n.Log(out, err)
 }

@@ -14,6 +14,7 @@ import (
 // block is a code block of the page. It has either commands or settings.
 type block struct {
 	script   string
+	commands int    // the number of prompts in the block
 	shown    string // the end of the commands' output
 	settings string // in YAML
 }
@@ -24,10 +25,16 @@ var codeBlock = regexp.MustCompile("(?ms)^```(yaml)?\n(.*?)^```$")
 // and new strings to them, as a reader does with the names in examples.
 func section(t *testing.T, heading string, oldNew ...string) (blocks []block) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/kubernetes.md")
+	return sectionOf(t, "docs/kubernetes.md", heading, oldNew...)
+}
+
+// sectionOf is like section for any page.
+func sectionOf(t *testing.T, name, heading string, oldNew ...string) (blocks []block) {
+	t.Helper()
+	page, err := os.ReadFile("../../" + name)
 	check(t, err)
-	_, text, _ := strings.Cut(string(page), "\n## "+heading+"\n")
-	text, _, _ = strings.Cut(text, "\n## ")
+	_, text, _ := strings.Cut(string(page), "## "+heading+"\n")
+	text, _, _ = strings.Cut(text, "\n##")
 	text = strings.NewReplacer(oldNew...).Replace(text)
 	for _, m := range codeBlock.FindAllStringSubmatch(text, -1) {
 		if m[1] == "yaml" {
@@ -37,7 +44,7 @@ func section(t *testing.T, heading string, oldNew ...string) (blocks []block) {
 		}
 	}
 	if len(blocks) == 0 {
-		t.Fatalf("docs/kubernetes.md has no code under %q", heading)
+		t.Fatalf("%s has no code under %q", name, heading)
 	}
 	return blocks
 }
@@ -48,6 +55,9 @@ func parseCommands(text string) (b block) {
 		command, isNew := strings.CutPrefix(line, "$ ")
 		if isNew && b.script != "" {
 			b.script += "[ $? = 0 ]\n" // bash -e ignores a failure before &&
+		}
+		if isNew {
+			b.commands++
 		}
 		if isNew || strings.HasPrefix(line, " ") {
 			b.script += command

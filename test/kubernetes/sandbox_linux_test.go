@@ -16,7 +16,15 @@ import (
 // oldRelease is the commit of version 0.3.0.
 const oldRelease = "334e6f98"
 
+// release040 is the commit of version 0.4.0, and dir040 the place of its source below -old-source.
+const (
+	release040 = "e2b4247d"
+	dir040     = "/0.4.0"
+)
+
 var oldSource = flag.String("old-source", "", "`directory` with the source of 0.3.0; the test sets this when it enters the sandbox")
+
+var baseImage = flag.String("base-image", "", "`file` with a Debian system; the test sets this when it enters the sandbox")
 
 // enterSandbox runs the test again in a sandbox.
 func enterSandbox(t *testing.T) {
@@ -25,7 +33,7 @@ func enterSandbox(t *testing.T) {
 	installed := cache + "/doozer-test/kubernetes" // see the script install
 	path := []string{installed + "/conda/bin", installed + "/debian/usr/bin", os.Getenv("PATH"), installed + "/debian/usr/lib/cni"}
 	t.Setenv("PATH", strings.Join(path, ":"))
-	for _, program := range []string{"kubelet", "containerd", "host-local", "crun", "buildah", "podman", "catatonit", "prometheus"} {
+	for _, program := range []string{"kubelet", "containerd", "host-local", "crun", "buildah", "podman", "catatonit", "prometheus", "rclone"} {
 		need.Program(t, program)
 	}
 	old := t.TempDir()
@@ -33,10 +41,14 @@ func enterSandbox(t *testing.T) {
 	shell{T: t, dir: "../.."}.run(`git archive %[1]s | tar -x -C %[2]q
 		go list -deps ./cmd/doozer ./cmd/doozerd
 		go list -C %[2]q -deps ./cmd/doozer ./cmd/doozerd`, oldRelease, old)
+	shell{T: t, dir: "../.."}.run(`mkdir %[2]q
+		git archive %[1]s | tar -x -C %[2]q
+		go list -C %[2]q -deps ./cmd/doozer ./cmd/doozerd`, release040, old+dir040)
 	caches := strings.Split(shell{T: t}.run("go env GOCACHE GOMODCACHE"), "\n")
 	args := []string{
 		"env", "PATH=" + os.Getenv("PATH"), "GOCACHE=" + caches[0], "GOMODCACHE=" + caches[1], "./sandbox",
 		"env", "DOOZER_TEST_TIER=3", os.Args[0], "-test.parallel=10", "-old-source=" + old,
+		"-base-image=" + installed + "/bookworm.tar",
 	}
 	for _, name := range []string{"test.run", "test.skip", "test.timeout", "test.v", "old-probe"} {
 		args = append(args, fmt.Sprintf("-%s=%s", name, flag.Lookup(name).Value))

@@ -16,8 +16,7 @@ const keyFile = "/etc/doozer/key"
 
 // startWriter starts the program in the directory writer, on the namespace's first machine.
 func (n namespace) startWriter(target string) {
-	n.run(inPod + `access add writer --write '/load/**' --lock writer |
-		kubectl create secret generic writer --from-file=key=/dev/stdin`)
+	n.run(inPod + `access add writer --write '/load/**' --lock writer --new-key | ./save-secret writer key=-`)
 	n.run(`kubectl create -f - <<END
 apiVersion: v1
 kind: Pod
@@ -48,7 +47,11 @@ type event struct {
 // events returns the writer's events since its start.
 func (n namespace) events() (events []event) {
 	n.Helper()
-	for line := range strings.Lines(n.run("kubectl logs writer")) {
+	return parseEvents(n.run("kubectl logs writer"))
+}
+
+func parseEvents(log string) (events []event) {
+	for line := range strings.Lines(log) {
 		fields := strings.SplitN(strings.TrimSpace(line), " ", 3)
 		ms, err := strconv.ParseInt(fields[0], 10, 64)
 		if err == nil && len(fields) == 3 { // other lines continue an error, or are the client's log
@@ -102,14 +105,19 @@ func (n namespace) observe(f func(namespace)) (trouble []event) {
 	return only(during, "failed", "lost")
 }
 
-// checkFiles checks that the store has the files of writes that were acknowledged before the call.
-func (n namespace) checkFiles(writes []event) {
+// missing returns the writes whose files the store lacks.
+func (n namespace) missing(writes []event) []event {
 	stored := map[string]bool{}
 	for _, name := range strings.Fields(n.run(inPod + "ls /load")) {
 		stored[path.Join("/load", name)] = true
 	}
-	for _, w := range writes {
-		if !stored[w.detail] && !n.undone[w.detail] {
+	return slices.DeleteFunc(slices.Clone(writes), func(w event) bool { return stored[w.detail] })
+}
+
+// checkFiles checks that the store has the files of writes that were acknowledged before the call.
+func (n namespace) checkFiles(writes []event) {
+	for _, w := range n.missing(writes) {
+		if !n.undone[w.detail] {
 			n.Fatalf("the store lacks %s, which it acknowledged at %v", w.detail, w.time)
 		}
 	}
