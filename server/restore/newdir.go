@@ -67,7 +67,7 @@ func inNewDir(dir string, fill func(dir string) error) error {
 // also lacks an identity, no node starts there, and another restore starts over.
 const restoringFile = "restoring"
 
-// joinFile is all that a node writes while it waits to join; see datadir.JoinIncarnation.
+// joinFile is the only file that a node writes while it waits to join; see datadir.JoinIncarnation.
 const joinFile = "join.json"
 
 // leftovers returns the files that an interrupted restore, or a node that only waited to

@@ -129,7 +129,7 @@ const (
 	joinsToo    = "that node is about to join, too: use the address of a running member"
 )
 
-// remedyNoStore covers all causes, because an empty node can't tell a new store from a lost one.
+// remedyNoStore covers all causes, because a new store and a lost one look alike to an empty node.
 const remedyNoStore = "found no store to join: start a node that has the data, or restore a backup if none has; " +
 	"if the cluster has never run, omit --join (in Kubernetes, founded.yaml was listed too early)"
 
