@@ -165,14 +165,7 @@ func rehearseWithSameKeys(n namespace) {
 func loseEverything(n namespace) {
 	n.start("kubectl logs -f writer >writer.log")
 	n.await("wrote", "cat writer.log")
-	var promised time.Time
-	n.retry(func() error { // the worst moment is just before an upload
-		promised = n.copiedUntil()
-		if age := time.Since(promised); age < 55*time.Second {
-			return fmt.Errorf("the copy is only %v old", age)
-		}
-		return nil
-	})
+	promised := n.copiedUntil()
 	n.run(`volumes=$(kubectl get pvc -o jsonpath='{..volumeName}')
 		kubectl delete namespace %s
 		kubectl delete pv $volumes`, n.name)

@@ -87,9 +87,8 @@ func loseTwoVolumes(n namespace) {
 // testFrom040 begins with the manifests and the programs of 0.4.0.
 func testFrom040(n namespace) {
 	n.step("start 0.4.0", func(n namespace) {
-		source := *oldSource + dir040
-		n.run("cp -r %q/packaging/kubernetes ~/old", source)
-		n.run("make -C %q image IMAGE=%[2]s && podman push %[2]s", source, "registry.example.com/doozer:0.4.0")
+		n.pushRelease(*oldSource, "0.4.0")
+		n.run("cp -r %q/packaging/kubernetes ~/old", *oldSource)
 		n.edit("../old/image/kustomization.yaml", n.section("Build the image", "v1", "0.4.0")[1])
 		n.enter(n.section("Start the nodes", gitOpsSync, "kubectl apply -k ~/old")[0])
 		n.run("kubectl apply -f ~/old/founded.yaml")

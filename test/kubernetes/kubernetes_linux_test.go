@@ -5,15 +5,12 @@ import (
 	"encoding/pem"
 	"flag"
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
-
-const oldImage = "registry.example.com/doozer:0.3.0"
 
 var oldProbe = flag.Bool("old-probe", false, "use the readiness probe of 0.3.0 in the rounds, which must then fail")
 
@@ -45,7 +42,7 @@ func (n namespace) install(target string) {
 }
 
 func oldManifest(n namespace) string {
-	return shell{T: n.T, dir: *oldSource}.read("packaging/kubernetes/doozer.yaml")
+	return shell{T: n.T, dir: *oldSource + dir030}.read("packaging/kubernetes/doozer.yaml")
 }
 
 // testRound replaces all pods by the rollout of a new tag, and then by evictions.
@@ -87,11 +84,13 @@ func (n namespace) evictAll() {
 // testUpgrade begins with the manifest and the programs of 0.3.0.
 func testUpgrade(n namespace) {
 	n.step("start 0.3.0", func(n namespace) {
+		n.pushRelease(*oldSource+dir030, "0.3.0")
+		n.copyPrograms("0.3.0")
 		manifest := strings.ReplaceAll(oldManifest(n), ".default.", "."+n.name+".")
-		n.write("old.yaml", strings.ReplaceAll(manifest, "localhost/doozer:latest", oldImage))
-		n.run(`PATH=%s/0.3.0:$PATH bash -ec "$(sed -n 's/^#   //p' old.yaml)"
+		n.write("old.yaml", strings.ReplaceAll(manifest, "localhost/doozer:latest", repository+":0.3.0"))
+		n.run(`PATH=~/0.3.0:$PATH bash -ec "$(sed -n 's/^#   //p' old.yaml)"
 			kubectl apply -f old.yaml
-			kubectl rollout status statefulset doozer`, os.Getenv("HOME"))
+			kubectl rollout status statefulset doozer`)
 		n.startWriter(keyFile)
 	})
 	n.withoutOutage("upgrade", func(n namespace) {

@@ -13,16 +13,16 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// oldRelease is the commit of version 0.3.0.
-const oldRelease = "334e6f98"
+// oldRelease is the commit of version 0.4.0.
+const oldRelease = "e2b4247d"
 
-// release040 is the commit of version 0.4.0, and dir040 the place of its source below -old-source.
+// release030 is the commit of version 0.3.0, and dir030 the place of its source below -old-source.
 const (
-	release040 = "e2b4247d"
-	dir040     = "/0.4.0"
+	release030 = "334e6f98"
+	dir030     = "/0.3.0"
 )
 
-var oldSource = flag.String("old-source", "", "`directory` with the source of 0.3.0; the test sets this when it enters the sandbox")
+var oldSource = flag.String("old-source", "", "`directory` with the source of 0.4.0; the test sets this when it enters the sandbox")
 
 var baseImage = flag.String("base-image", "", "`file` with a Debian system; the test sets this when it enters the sandbox")
 
@@ -43,7 +43,7 @@ func enterSandbox(t *testing.T) {
 		go list -C %[2]q -deps ./cmd/doozer ./cmd/doozerd`, oldRelease, old)
 	shell{T: t, dir: "../.."}.run(`mkdir %[2]q
 		git archive %[1]s | tar -x -C %[2]q
-		go list -C %[2]q -deps ./cmd/doozer ./cmd/doozerd`, release040, old+dir040)
+		go list -C %[2]q -deps ./cmd/doozer ./cmd/doozerd`, release030, old+dir030)
 	caches := strings.Split(shell{T: t}.run("go env GOCACHE GOMODCACHE"), "\n")
 	args := []string{
 		"env", "PATH=" + os.Getenv("PATH"), "GOCACHE=" + caches[0], "GOMODCACHE=" + caches[1], "./sandbox",
@@ -74,8 +74,8 @@ func checkSealed(t *testing.T) {
 	}
 }
 
-// buildImages pushes the images of this tree, of 0.3.0 and of the writer. It copies the programs
-// of this tree to a directory in PATH, and those of 0.3.0 to $HOME/0.3.0.
+// buildImages pushes the images of this tree and of the writer. It copies the programs
+// of this tree to a directory in PATH.
 func buildImages(t *testing.T) {
 	tree, err := filepath.Abs("../..")
 	check(t, err)
@@ -83,14 +83,24 @@ func buildImages(t *testing.T) {
 	sh.run("git config --global safe.directory %q", tree) // it may belong to the user of sudo
 	sh.enter(section(t, "Build the image")[0])
 	sh.run("podman push registry.example.com/doozer:{v1,v2}") // the same image with a second tag
-	sh.run("make -C %q image IMAGE=%[2]s && podman push %[2]s", *oldSource, oldImage)
-	sh.run(`mkdir ~/{v1,0.3.0,writer}
-		for tag in v1 0.3.0; do
-			cp "$(buildah mount "$(buildah from registry.example.com/doozer:$tag)")"/doozer{,d} ~/$tag
-		done
+	sh.copyPrograms("v1")
+	sh.run(`mkdir ~/writer
 		CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o ~/writer ./test/kubernetes/writer
 		printf 'FROM scratch\nCOPY writer /\n' >~/writer/Containerfile
 		buildah build -t %[1]s ~/writer
 		buildah push %[1]s`, writerImage)
 	t.Setenv("PATH", os.Getenv("HOME")+"/v1:"+os.Getenv("PATH"))
+}
+
+// repository is the name of doozer's images, without a tag.
+const repository = "registry.example.com/doozer"
+
+// pushRelease builds and pushes the image of an earlier release.
+func (s shell) pushRelease(source, tag string) {
+	s.run("make -C %q image IMAGE=%[2]s && podman push %[2]s", source, repository+":"+tag)
+}
+
+// copyPrograms copies the programs of an image to $HOME/TAG.
+func (s shell) copyPrograms(tag string) {
+	s.run(`mkdir ~/%[2]s; cp "$(buildah mount "$(buildah from %[1]s:%[2]s)")"/doozer{,d} ~/%[2]s`, repository, tag)
 }
