@@ -2,7 +2,7 @@ package kubernetes
 
 import "strings"
 
-// gitOpsSync is what Argo CD and Flux do again and again.
+// gitOpsSync stands in for one sync of Argo CD or Flux.
 const gitOpsSync = "kubectl apply -k ."
 
 func (n namespace) listFounded() { n.enter(n.section("Start the nodes")[1]) }
