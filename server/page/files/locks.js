@@ -144,11 +144,13 @@ function askRelease(line, holder) {
     action: 'Release',
     kind: '.danger',
     submit: async () => {
-      await api.txn(holder.ownsSession ? [entry, session] : [entry], 'released by hand', [entry, session]).catch((error) => {
-        throw error.code === 'REV_MISMATCH'
-          ? new Error('Nothing was changed: the holder is back, or no longer has the lock.')
-          : error
-      })
+      await api
+        .txn(holder.ownsSession ? [entry, session] : [entry], 'released by hand', [entry, session])
+        .catch((error) => {
+          throw error.code === 'REV_MISMATCH'
+            ? new Error('Nothing was changed: the holder is back, or no longer has the lock.')
+            : error
+        })
       toast([name(line.name), ' is released.'])
     },
   })
