@@ -62,9 +62,9 @@ spec:
           volumeMounts:
             - {name: archive, mountPath: /archive}
             - {name: key, mountPath: /etc/doozer, readOnly: true}
-            - {name: tmp, mountPath: /tmp} # for 'doozerd look'
+            # For 'doozerd look'. An emptyDir would stop 'kubectl drain'.
+            - {name: archive, mountPath: /tmp, subPath: tmp}
       volumes:
-        - {name: tmp, emptyDir: {}}
         - name: key
           secret: {secretName: doozer-archive, defaultMode: 0400}
   volumeClaimTemplates:

@@ -6,7 +6,7 @@
     name: copy
     image: localhost/doozer-offsite:latest
     imagePullPolicy: IfNotPresent
-    command: [upload, /archive/doozer, /copy/stamp, /tmp/copied]
+    command: [upload, /archive/doozer, /copy/stamp, /dev/shm/copied]
     env:
       - name: NAMESPACE
         valueFrom:
@@ -15,7 +15,7 @@
       - configMapRef: {name: doozer-bucket}
     # The pod is ready if the last run has succeeded.
     readinessProbe:
-      exec: {command: [test, -e, /tmp/copied]}
+      exec: {command: [test, -e, /dev/shm/copied]}
       timeoutSeconds: 5
     securityContext:
       allowPrivilegeEscalation: false
@@ -28,7 +28,7 @@
       - {name: archive, mountPath: /archive, readOnly: true}
       - {name: archive, mountPath: /copy, subPath: copy}
       - {name: rclone, mountPath: /etc/rclone, readOnly: true}
-      - {name: tmp, mountPath: /tmp}
+      - {name: archive, mountPath: /tmp, subPath: tmp}
 - op: add
   path: /spec/template/spec/volumes/-
   value:
