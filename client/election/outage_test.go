@@ -1,65 +1,129 @@
-package election
+package election_test
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/election"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/internal/testutil/need"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
-func TestOutageEndsOneTerm(t *testing.T) {
-	need.Tier(t, need.Long)
-	t.Run("hung disk", func(t *testing.T) { checkOutages(t, (*doozertest.Node).HangDisk) })
-	t.Run("frozen node", func(t *testing.T) { checkOutages(t, (*doozertest.Node).Freeze) })
+// The leader's call fails long before its session could expire.
+func TestRunOutlastsOutage(t *testing.T) {
+	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
+		db := c.Client(client.WithTimeout(time.Second))
+		s, err := session.Open(t.Context(), db)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		write := func(ctx context.Context, l *election.Leadership) error {
+			_, err := l.Set(ctx, "/tick", nil)
+			return err
+		}
+		read := func(ctx context.Context, _ *election.Leadership) error {
+			_, err := db.Get(ctx, "/tick")
+			return fmt.Errorf("read the tick: %w", err)
+		}
+		wait := func(ctx context.Context, _ *election.Leadership) error {
+			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			_, err := db.Wait(ctx, "/reply", 0)
+			return err
+		}
+		resign := func(ctx context.Context, l *election.Leadership) error { return l.Resign(ctx) }
+		timeOut := func(context.Context, *election.Leadership) error { return context.DeadlineExceeded }
+		errSecond := errors.New("a second term")
+		for _, tt := range []struct {
+			name   string
+			outage time.Duration
+			call   func(context.Context, *election.Leadership) error
+			want   error
+		}{
+			{"write", 1500 * time.Millisecond, write, errSecond},
+			{"write", 30 * time.Second, write, errSecond},
+			{"read", 5 * time.Second, read, errSecond},
+			{"read", 1500 * time.Millisecond, read, errSecond},
+			{"Wait", 1500 * time.Millisecond, wait, errSecond},
+			{"Resign", 5 * time.Second, resign, client.ErrUnknownOutcome},
+			{"call to another system", 5 * time.Second, timeOut, context.DeadlineExceeded},
+		} {
+			terms := 0
+			err := election.Run(t.Context(), s, "job", "me", func(ctx context.Context, l *election.Leadership) error {
+				terms++
+				if terms > 1 {
+					return errSecond
+				}
+				c.CutClients()
+				time.AfterFunc(tt.outage, c.Heal)
+				return tt.call(ctx, l)
+			})
+			if !errors.Is(err, tt.want) {
+				t.Errorf("Run with a failed %s in an outage of %v = %v, want %v", tt.name, tt.outage, err, tt.want)
+			}
+		}
+		c.Heal()
+	})
 }
 
-// checkOutages causes outages of up to three TTLs. The elections have one or two candidates, whose
-// heartbeats are due at different times.
-func checkOutages(t *testing.T, begin func(*doozertest.Node)) {
-	const step = 230 * time.Millisecond
-	doozertest.Run(t, doozertest.Options{Nodes: 1}, func(t *testing.T, c *doozertest.Cluster) {
-		var wg sync.WaitGroup
-		defer wg.Wait()
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		node, db := c.Leader(), c.Client()
-		var elections [6]struct{ leaders, ended atomic.Int64 }
-		for candidate := range 10 {
-			i := candidate % len(elections)
-			s, err := session.Open(ctx, db)
-			if err != nil {
-				t.Fatal(err)
-			}
-			wg.Go(func() {
-				defer s.Close()
-				Run(ctx, s, fmt.Sprint(i), "me", func(ctx context.Context, _ *Leadership) error {
-					elections[i].leaders.Add(1)
-					<-ctx.Done()
-					elections[i].leaders.Add(-1)
-					elections[i].ended.Add(1)
-					return nil
-				})
-			})
-			simtime.Sleep(s.Interval() / 10)
+// The cluster is healthy, so a second term would only repeat the timeout.
+func TestRunReturnsTimeoutOfWait(t *testing.T) {
+	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
+		db := c.Client()
+		s, err := session.Open(t.Context(), db)
+		if err != nil {
+			t.Fatal(err)
 		}
-		for length := time.Duration(0); length <= 3*session.DefaultTTL; length += step {
-			begin(node)
-			simtime.Sleep(length)
-			c.Heal()
-			node.SlowDisk(20 * time.Millisecond)
-			simtime.Sleep(session.DefaultTTL)
-			for i := range elections {
-				leaders, ended := elections[i].leaders.Load(), elections[i].ended.Swap(0)
-				if leaders != 1 || ended > 1 {
-					t.Errorf("outage of %v: election %d has %d leaders, and %d terms have ended", length, i, leaders, ended)
+		defer s.Close()
+		rev, err := db.Set(t.Context(), "/request", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name, call := range map[string]func(context.Context) error{
+			"Wait": func(ctx context.Context) error {
+				_, err := db.Wait(ctx, "/reply", rev)
+				return err
+			},
+			"Await": func(ctx context.Context) error {
+				_, err := db.Await(ctx, client.Await{Glob: "/request", Before: rev + 1, For: time.Minute})
+				return cmp.Or(err, context.DeadlineExceeded)
+			},
+			"Campaign": func(ctx context.Context) error {
+				_, err := election.Campaign(ctx, s, "job", "rival")
+				return err
+			},
+			"Get at a future rev": func(ctx context.Context) error {
+				_, err := db.Get(ctx, "/reply", client.AtRev(rev+1000))
+				return err
+			},
+			"Get after the deadline": func(ctx context.Context) error {
+				<-ctx.Done()
+				_, err := db.Get(ctx, "/reply")
+				return err
+			},
+			"function of Update": func(ctx context.Context) error {
+				_, err := db.Update(ctx, "/reply", func(client.File) ([]byte, error) { return nil, context.DeadlineExceeded })
+				return err
+			},
+		} {
+			terms := 0
+			err := election.Run(t.Context(), s, "job", "me", func(ctx context.Context, _ *election.Leadership) error {
+				terms++
+				if terms > 1 {
+					return errors.New("a second term")
 				}
+				ctx, cancel := context.WithTimeout(ctx, time.Second)
+				defer cancel()
+				return call(ctx)
+			})
+			if !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("%s: Run = %v, want the timeout", name, err)
 			}
 		}
 	})
