@@ -8,20 +8,35 @@ import (
 	"runtime/debug"
 	"strconv"
 	"strings"
+
+	"github.com/doozer-store/doozer/internal/size"
 )
 
 // Usable returns the number of bytes of memory that this process can use: the memory
 // of the machine or a lower limit of its control groups, of ulimit -d or of GOMEMLIMIT. It
 // returns 0 if the memory is unknown.
-func Usable() int64 { return usable("/", installed()) }
-
-// LimitRuntime limits Go's runtime to a part of the usable memory, so that it collects
-// garbage and returns free pages before the process is killed. It does nothing if GOMEMLIMIT
-// is set, or if the memory is unknown.
-func LimitRuntime() {
-	if usable := Usable(); usable > 0 && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(runtimeShare(usable, dataLimit("/")))
+func Usable() int64 {
+	if memory := min(systemLimit("/", installed()), envLimit()); memory < math.MaxInt64 {
+		return memory
 	}
+	return 0
+}
+
+// LimitRuntime limits Go's runtime to a part of the memory that the system allows, so that it
+// collects garbage and returns free pages before the process is killed. GOMEMLIMIT can only lower
+// that limit. LimitRuntime does nothing if the memory is unknown.
+func LimitRuntime() {
+	if allowed := systemLimit("/", installed()); allowed < math.MaxInt64 {
+		debug.SetMemoryLimit(min(runtimeShare(allowed, dataLimit("/")), envLimit()))
+	}
+}
+
+// envLimit returns the value of GOMEMLIMIT, or math.MaxInt64 if it is unset or "off".
+func envLimit() int64 {
+	if n, err := size.Parse(os.Getenv("GOMEMLIMIT")); err == nil {
+		return n
+	}
+	return math.MaxInt64
 }
 
 const (
@@ -38,11 +53,9 @@ func runtimeShare(usable, data int64) int64 {
 	return max(share, usable/2)
 }
 
-// usable is Usable for the file system at root. memory is the result of installed.
-func usable(root string, memory int64) int64 {
-	if os.Getenv("GOMEMLIMIT") != "" { // otherwise the runtime has the limit of LimitRuntime
-		memory = min(memory, debug.SetMemoryLimit(-1))
-	}
+// systemLimit returns the memory that the system with the files at root allows, or math.MaxInt64
+// if that is unknown. memory is the result of installed.
+func systemLimit(root string, memory int64) int64 {
 	if text, err := os.ReadFile(filepath.Join(root, "proc/meminfo")); err == nil {
 		memory = min(memory, totalMemory(string(text)))
 	}
@@ -60,9 +73,6 @@ func usable(root string, memory int64) int64 {
 		case parts[1] == "memory":
 			memory = min(memory, groupLimit(filepath.Join(root, "sys/fs/cgroup/memory"), parts[2], "memory.limit_in_bytes"))
 		}
-	}
-	if memory == math.MaxInt64 {
-		return 0
 	}
 	return memory
 }

@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"fmt"
 	"math"
 	"os"
 	"path/filepath"
@@ -15,7 +16,7 @@ func TestUsable(t *testing.T) {
 		files map[string]string
 		want  int64
 	}{
-		{"unknown", nil, 0},
+		{"unknown", nil, math.MaxInt64},
 		{"a machine", map[string]string{"proc/meminfo": machine}, 8 << 30},
 		{"ulimit -d", map[string]string{"proc/meminfo": machine,
 			"proc/self/limits": "Max file size  unlimited  unlimited  bytes\nMax data size  2147483648  unlimited  bytes\n"}, 2 << 30},
@@ -45,7 +46,7 @@ func TestUsable(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if got := usable(root, math.MaxInt64); got != row.want {
+			if got := systemLimit(root, math.MaxInt64); got != row.want {
 				t.Errorf("%d, want %d", got, row.want)
 			}
 		})
@@ -53,12 +54,8 @@ func TestUsable(t *testing.T) {
 	if Usable() < 1<<20 {
 		t.Error("the memory of this machine is unknown")
 	}
-	t.Setenv("GOMEMLIMIT", "1TiB") // the runtime has already read it
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1 << 40))
-	for installed, want := range map[int64]int64{8 << 30: 8 << 30, 1 << 41: 1 << 40, math.MaxInt64: 1 << 40} {
-		if got := usable(t.TempDir(), installed); got != want {
-			t.Errorf("%d bytes without /proc, with GOMEMLIMIT: %d, want %d", installed, got, want)
-		}
+	if got := systemLimit(t.TempDir(), 8<<30); got != 8<<30 {
+		t.Errorf("8 GiB without /proc: %d", got)
 	}
 }
 
@@ -74,11 +71,23 @@ func TestLimitRuntime(t *testing.T) {
 		t.Errorf("the limit has lowered the usable memory from %d to %d", usable, got)
 	}
 
-	t.Setenv("GOMEMLIMIT", "1GiB")
-	debug.SetMemoryLimit(1 << 30)
-	LimitRuntime()
-	if got := debug.SetMemoryLimit(-1); got != 1<<30 {
-		t.Errorf("the limit of GOMEMLIMIT has become %d", got)
+	share := debug.SetMemoryLimit(-1)
+	for _, row := range []struct {
+		env             string
+		runtime, usable int64
+	}{
+		{"100MiB", 100 << 20, 100 << 20},
+		{"104857600B", 100 << 20, 100 << 20},
+		{fmt.Sprint(usable), share, usable},
+		{"900TiB", share, usable},
+		{"off", share, usable},
+	} {
+		t.Setenv("GOMEMLIMIT", row.env)
+		debug.SetMemoryLimit(math.MaxInt64)
+		LimitRuntime()
+		if got := debug.SetMemoryLimit(-1); got != row.runtime || Usable() != row.usable {
+			t.Errorf("GOMEMLIMIT=%s: the runtime has %d of %d bytes, want %d of %d", row.env, got, Usable(), row.runtime, row.usable)
+		}
 	}
 }
 
