@@ -157,16 +157,26 @@ func FootprintWarning(st *store.Store) string {
 		store.SizeText(size+history), store.SizeText(st.Size()), store.SizeText(limit), levelInEffect(st))
 }
 
-// MemoryWarning returns a warning if a voter is too small for the history, or limits it to
-// less than half of what another could keep. Otherwise it returns "".
+// MemoryWarning returns a warning if a voter is too small for the history or for the limit of the
+// store, or limits the history to less than half of what another could keep. Otherwise it
+// returns "".
 func MemoryWarning(st *store.Store) string {
 	least, most, name := voterMemory(st)
 	fits := historyBytes(least)
+	limit := storeLimit(st)
+	safe := defaultSize(least)
 	switch {
 	case least == 0:
 	case keptHistory(st) > fits:
 		return fmt.Sprintf("node %s has %s of memory, too little for the history of %s: give it more, or lower --history on all nodes",
 			name, store.SizeText(least), store.SizeText(keptHistory(st)))
+	case limit > safe+safe/16: // a machine reports a little less than its nominal memory
+		remedy := "delete files"
+		if limit != st.Config().Size {
+			remedy = "lower the limit in " + store.LimitsFile
+		}
+		return fmt.Sprintf("node %s has %s of memory, enough for %s of files, but the store's limit is %s: give it more, or %s",
+			name, store.SizeText(least), store.SizeText(safe), store.SizeText(limit), remedy)
 	case 2*fits < historyBytes(most):
 		return fmt.Sprintf("node %s has only %s of memory, which limits the history of all nodes to %s: give it more",
 			name, store.SizeText(least), store.SizeText(st.Config().HistoryBytes))
@@ -174,18 +184,23 @@ func MemoryWarning(st *store.Store) string {
 	return ""
 }
 
-// chooseSize returns the limit for a store whose limit is now and whose size is
-// used. The default applies only if it leaves a fifth of the store free. So it
+// storeLimit returns the limit in effect for the size of the whole store, or 0 if there is none.
+func storeLimit(st *store.Store) int64 {
+	if usage := st.Usage(); len(usage) > 0 {
+		return usage[0].Limit
+	}
+	return 0
+}
+
+// chooseSize returns the limit for a store whose limit is now and whose size is used. It
+// lowers the limit to the default only as far as a fifth of the store stays free. So it
 // never makes a store full that has more files than a new store could have.
 func chooseSize(now, used, memory int64) int64 {
-	size := defaultSize(memory)
-	switch {
-	case size-size/5 >= used:
-		return size
-	case now > 0:
-		return now
+	withRoom := used + used/4
+	if now > 0 {
+		withRoom = min(withRoom, now)
 	}
-	return used + used/4
+	return max(defaultSize(memory), withRoom)
 }
 
 // SetSizes sets the settings in c for the size of the history and, if the level of the

@@ -27,7 +27,9 @@ func TestChooseSize(t *testing.T) {
 		{"a very small machine", 0, 0, 256 * mib, 64 * mib},
 		{"a larger machine", 8 * gib, gib, 32 * gib, 16*gib - 128*mib},
 		{"a smaller machine", 8 * gib, gib, 4 * gib, 2*gib - 128*mib},
-		{"a machine that is too small for the files", 8 * gib, 3 * gib, 4 * gib, 8 * gib},
+		{"a machine that is too small for the files", 8 * gib, 3 * gib, 4 * gib, 3*gib + 768*mib},
+		{"more files on that machine", 3*gib + 768*mib, 3*gib + 700*mib, 4 * gib, 3*gib + 768*mib},
+		{"a full store on a slightly larger machine", 384 * mib, 384 * mib, gib + 128*mib, 448 * mib},
 		{"an old cluster with too many files", 0, 4 * gib, 4 * gib, 5 * gib},
 		{"a store that fills up", 2 * gib, 2*gib - mib, 4*gib + 256*mib, 2 * gib},
 	} {
@@ -79,6 +81,60 @@ func TestSmallNodeKeepsHistory(t *testing.T) {
 		if got := MemoryWarning(st); !strings.Contains(got, "node 160000000") {
 			t.Errorf("with %d MiB of history: the warning is %q, want the small node named", used, got)
 		}
+	}
+}
+
+// TestSmallerNode lowers the memory of a voter from 4 GiB to 256 MiB, which suits 64 MiB of files.
+func TestSmallerNode(t *testing.T) {
+	const mib = 1 << 20
+	for _, row := range []struct {
+		name    string
+		files   int // of 1 MiB
+		limits  string
+		want    int64 // MiB
+		warning string
+	}{
+		{"few files", 1, "", 64, ""},
+		{"many files", 60, "", 75, "enough for 64.0 MiB of files, but the store's limit is 75.0 MiB: give it more, or delete files"},
+		{"an administrator's limit", 1, "/ 1GiB", 1024, "limit is 1.0 GiB: give it more, or lower the limit in " + store.LimitsFile},
+		{"a limit for the nominal memory", 1, "/ 66MiB", 66, ""},
+		{"a limit of a directory", 1, "/a 1GiB", 64, ""},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			st := store.NewAt(4)
+			apply := func(c store.Command) {
+				if res, _ := st.Apply(st.Index()+1, 1, c.Append(nil)); res.Err != nil {
+					t.Fatal(res.Err)
+				}
+			}
+			set := func(path, value string) {
+				apply(store.Command{Kind: store.System, Ops: []store.Op{{Path: path, Value: []byte(value)}}})
+			}
+			resize := func(memory int64) {
+				set(Path(1, MemoryField), fmt.Sprint(memory))
+				c := st.Config()
+				c.History = 1
+				SetSizes(st, &c)
+				apply(store.Command{Kind: store.Configure, Config: &c})
+			}
+			set(levelFile, "4")
+			set(Path(1, "role"), Voter)
+			set(store.LimitsFile, row.limits)
+			resize(4096 * mib)
+			for i := range row.files {
+				set(fmt.Sprint("/ctl/large/", i), strings.Repeat("x", mib))
+			}
+			if got := MemoryWarning(st); got != "" {
+				t.Errorf("with 4 GiB: warning %q", got)
+			}
+			resize(256 * mib)
+			if got := storeLimit(st) / mib; got != row.want {
+				t.Errorf("the limit is %d MiB, want %d", got, row.want)
+			}
+			if got := MemoryWarning(st); !strings.HasSuffix(got, row.warning) || row.warning == "" && got != "" {
+				t.Errorf("warning %q, want %q", got, row.warning)
+			}
+		})
 	}
 }
 
