@@ -24,6 +24,16 @@ func releaseTxPages(tx *bbolt.Tx) {
 	_, _, _ = unix.Syscall(unix.SYS_MADVISE, tx.DB().Info().Data, uintptr(tx.Size()), unix.MADV_DONTNEED)
 }
 
+// requestPages makes the kernel read a range of the file into its cache, without waiting. The
+// kernel may limit each call to 128 KiB.
+func requestPages(tx *bbolt.Tx, from, to int64) {
+	const step = 128 << 10
+	for at := from - from%int64(os.Getpagesize()); at < to; at += step {
+		// This is only advice, so an error does not matter.
+		_, _, _ = unix.Syscall(unix.SYS_MADVISE, tx.DB().Info().Data+uintptr(at), uintptr(min(step, to-at)), unix.MADV_WILLNEED)
+	}
+}
+
 // readAhead makes the kernel read all of f into its cache, until stop is closed.
 // The kernel limits how much one call to fadvise reads, so readAhead makes many
 // small calls.

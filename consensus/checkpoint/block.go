@@ -54,8 +54,9 @@ func cutRecord(b []byte) (k, v []byte, end int) {
 // bucket, edits it, and puts it back. If records are changed in the order of their
 // keys, each block is edited only once.
 type editor struct {
-	b    *bbolt.Bucket
-	kept *arena // memory of the values in bbolt, which needs them until the commit
+	b      *bbolt.Bucket
+	kept   *arena // memory of the values in bbolt, which needs them until the commit
+	window window
 
 	editing bool   // a block is being edited
 	rest    []byte // records of the block that are not yet copied to made
@@ -111,6 +112,7 @@ func (e *editor) load(c *bbolt.Cursor, k, v []byte) {
 	if k == nil {
 		return
 	}
+	e.window.cover(e.b.Tx(), v)
 	e.nextKey, _ = c.Next()
 	e.removed++
 	e.setErr(e.b.Delete(k))

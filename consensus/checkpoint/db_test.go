@@ -323,3 +323,13 @@ func TestClosed(t *testing.T) {
 		}
 	}
 }
+
+// A shared folder fails mmap with EINVAL, and so does a flag for huge pages.
+func TestFileSystemWithoutMaps(t *testing.T) {
+	need.Linux(t, "MAP_HUGETLB")
+	const hugePages = 0x40000
+	_, _, err := openBolt(tempPath(t), 0, func(o *bbolt.Options) { o.MmapFlags = hugePages })
+	if err == nil || !strings.Contains(err.Error(), "needs a local file system") {
+		t.Errorf("error %v, want advice on the file system", err)
+	}
+}

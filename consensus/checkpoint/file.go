@@ -80,6 +80,8 @@ func openBolt(path string, mapSize int64, change func(*bbolt.Options)) (*bbolt.D
 		return nil, nil, fmt.Errorf("%w: %s", ErrInUse, path)
 	case errors.Is(err, berrors.ErrInvalid), errors.Is(err, berrors.ErrChecksum), errors.Is(err, berrors.ErrVersionMismatch):
 		return nil, nil, &CorruptError{Path: path, Reason: err.Error()}
+	case errors.Is(err, syscall.EINVAL), errors.Is(err, syscall.ENODEV): // the file system can't map the file
+		return nil, nil, fmt.Errorf("checkpoint: open %s: %w: the data directory needs a local file system, not a shared folder", path, err)
 	}
 	return nil, nil, fmt.Errorf("checkpoint: open %s: %w", path, err)
 }

@@ -61,7 +61,7 @@ func newPart(b *bbolt.DB, kept *arena) (*part, error) {
 		return nil, err
 	}
 	kept.reset()
-	p := &part{path: b.Path(), tx: tx, e: editor{kept: kept}}
+	p := &part{path: b.Path(), tx: tx, e: editor{kept: kept, window: window{least: pageSize}}}
 	err = guard(p.path, func() error {
 		p.e.b = tx.Bucket([]byte(recordsBucket))
 		p.e.b.FillPercent = 1 // fill pages completely, since blocks have free space

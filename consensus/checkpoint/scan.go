@@ -19,6 +19,7 @@ type scan struct {
 	// seeker, if not nil, looks up each block as a commit would. That checks the keys in
 	// bbolt's inner pages, which c does not read.
 	seeker  *bbolt.Cursor
+	window  window
 	started bool
 	bytes   int // read since pages were last released
 	block   []byte
@@ -29,7 +30,7 @@ type scan struct {
 const scanBytes = 4 << 20
 
 func (db *DB) newScan(h *handle, tx *bbolt.Tx) (*scan, error) {
-	s := &scan{db: db, h: h, tx: tx, checker: db.newChecker()}
+	s := &scan{db: db, h: h, tx: tx, checker: db.newChecker(), window: window{least: scanWindow}}
 	err := guard(db.path, func() (err error) {
 		records, meta := tx.Bucket([]byte(recordsBucket)), tx.Bucket([]byte(metaBucket))
 		if records == nil || meta == nil {
@@ -106,6 +107,7 @@ func (s *scan) nextBlock() error {
 			step = s.c.First
 		}
 		k, v := step()
+		s.window.cover(s.tx, v)
 		if k != nil && !s.isBlock(k, v) {
 			return badBlock(s.db.path)
 		}
