@@ -307,21 +307,12 @@ func (d *doStream) writeResponses(responses []wire.Response) error {
 	return nil
 }
 
-// outMessage is a DoResponse under construction.
-type outMessage struct {
-	buf       *[]byte // from grpc's pool; nil while the message is empty
-	requests  int     // number of responses in the message
-	bytes     int     // size of their requests, for release
-	goingAway bool    // whether to set going_away
-	last      int     // size of the previous message, as an estimate for this one
-}
-
 // add appends a response, which was ready at time now, to the message. It sends the
 // message when it is full. It returns false if a would have to wait for other clients.
 func (d *doStream) add(a *wire.Response, now int64) (added bool, err error) {
 	full := d.s.limits.MessageBytes
-	if !d.tryRoom(a) {
-		size := a.EncodedSize()
+	size := a.EncodedSize()
+	if !d.tryRoom(size) {
 		if size > quota.AllowanceBytes {
 			return false, nil
 		}
@@ -333,39 +324,29 @@ func (d *doStream) add(a *wire.Response, now int64) (added bool, err error) {
 		}
 		full = 0 // the room covers no further response
 	}
-	d.encode(a, now)
-	if len(*d.out.buf) >= full {
+	d.out.add(a, size)
+	d.record(a, now)
+	if d.out.size >= full {
 		return true, d.flush()
 	}
 	return true, nil
 }
 
-// encode appends a to the message, which has room for it.
-func (d *doStream) encode(a *wire.Response, now int64) {
-	o := &d.out
-	if o.buf == nil {
-		o.buf = mem.DefaultBufferPool().Get(max(4<<10, o.last+o.last/4))
-		*o.buf = (*o.buf)[:0]
-	}
-	*o.buf = wire.AppendResponse(*o.buf, a)
-	o.requests++
-	o.bytes += a.Size
+// record counts a in the metrics, and reports a denial.
+func (d *doStream) record(a *wire.Response, now int64) {
 	d.s.metrics.observe(a.Verb, a.Err.GetCode(), time.Duration(now-a.Start))
 	if a.Err.GetCode() == doozerpb.Code_DENIED {
 		d.s.gate.Denied(d.ctx, a.Verb.String(), a.Err.Path)
 	}
 }
 
-// tryRoom reports whether the message has room for a. If a makes it large, tryRoom reserves room
-// for a full message, unless that needs a wait.
-func (d *doStream) tryRoom(a *wire.Response) bool {
+// tryRoom reports whether the message has room for size more bytes. If they make it large, tryRoom
+// reserves room for a full message, unless that needs a wait.
+func (d *doStream) tryRoom(size int) bool {
 	if d.outRoom == nil || !d.outRoom.Empty() {
 		return true
 	}
-	size := a.EncodedSize()
-	if d.out.buf != nil {
-		size += len(*d.out.buf)
-	}
+	size += d.out.size
 	return size < quota.SmallResponse || d.outRoom.Try(d.fullRoom(size))
 }
 
@@ -387,27 +368,25 @@ func (d *doStream) flushPending() error {
 // not older than the content.
 func (d *doStream) flush() error {
 	o := &d.out
-	var small []byte
-	if o.buf != nil {
-		o.last = min(len(*o.buf), d.s.limits.MessageBytes)
-		if d.outRoom != nil && d.outRoom.Empty() {
-			small = *o.buf
-		}
+	// grpc queues a thousand small messages for a caller that doesn't read. They
+	// are not counted, so they must not keep a large buffer each.
+	small := d.outRoom != nil && d.outRoom.Empty()
+	capacity := 64
+	if small {
+		capacity += o.size
 	}
-	head := d.s.appendReadHeader(make([]byte, 0, 64+len(small)), wire.FieldDoHeader, d.dataAge)
+	head := d.s.appendReadHeader(make([]byte, 0, capacity), wire.FieldDoHeader, d.dataAge)
 	if o.goingAway {
 		head = wire.AppendUint(head, wire.FieldDoGoingAway, 1)
 	}
-	parts := mem.BufferSlice{mem.SliceBuffer(append(head, small...))}
-	if small != nil {
-		// grpc queues a thousand small messages for a caller that doesn't read. They
-		// are not counted, so they must not keep a large buffer each.
-		mem.DefaultBufferPool().Put(o.buf)
-	} else if o.buf != nil {
-		parts = append(parts, mem.NewBuffer(o.buf, mem.DefaultBufferPool()))
+	var parts mem.BufferSlice
+	if small {
+		parts = o.finishCopy(head)
+	} else {
+		parts = o.finish(head)
 	}
 	requests, bytes := o.requests, o.bytes
-	*o = outMessage{last: o.last}
+	*o = outMessage{last: min(o.copied, d.s.limits.MessageBytes)}
 	if err := d.stream.SendMsg(&wire.Encoded{Parts: parts}); err != nil {
 		return err
 	}

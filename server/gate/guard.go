@@ -128,7 +128,7 @@ func (g *Gate) Stream(srv any, stream grpc.ServerStream, info *grpc.StreamServer
 		stream = checkedStream{stream}
 	}
 	if err == nil {
-		limited, room := g.limitStream(stream)
+		limited, room := g.limitStream(stream, info.FullMethod)
 		err = next(srv, limited)
 		room.Release()
 	}

@@ -229,10 +229,13 @@ func (g *Gate) limitUnary(ctx context.Context, req any, next grpc.UnaryHandler) 
 // limitStream is limitUnary for streams. The caller must release the reservation
 // when the handler has returned. Handlers of the client port find
 // it in the stream's context, and reserve before they build a message.
-func (g *Gate) limitStream(stream grpc.ServerStream) (grpc.ServerStream, *quota.Reservation) {
+//
+// Limits.Backups bounds the backups. They are sent on a goroutine that outlives the handler, and
+// so must not use a reservation.
+func (g *Gate) limitStream(stream grpc.ServerStream, method string) (grpc.ServerStream, *quota.Reservation) {
 	ctx := stream.Context()
 	conn := connOf(ctx)
-	if conn == nil {
+	if conn == nil || method == doozerpb.Operator_Backup_FullMethodName {
 		return stream, nil
 	}
 	room := g.NewReservation(ctx)
@@ -255,12 +258,7 @@ func (s *limitedStream) Context() context.Context { return s.ctx }
 // SendMsg implements grpc.ServerStream.
 func (s *limitedStream) SendMsg(m any) error {
 	size := 0
-	switch m := m.(type) {
-	case *doozerpb.BackupResponse:
-		// Limits.Backups bounds these. They are sent on a goroutine that outlives
-		// the handler, and so must not use room.
-		return s.ServerStream.SendMsg(m)
-	case proto.Message:
+	if m, ok := m.(proto.Message); ok {
 		size = proto.Size(m)
 	}
 	if err := s.room.Await(s.ctx, size); err != nil {

@@ -151,12 +151,18 @@ func (e *encoder) value(v []byte) {
 func appendEscaped[T string | []byte](b []byte, s T) []byte {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
-			quoted := encode(string(s))
+			quoted := appendJSON(b, jsonText(s))[len(b):]
 			return append(b, quoted[1:len(quoted)-1]...)
 		}
 	}
 	return append(b, s...)
 }
+
+// jsonText is encoded as a string, but needs no copy of its bytes.
+type jsonText []byte
+
+// MarshalText implements encoding.TextMarshaler.
+func (t jsonText) MarshalText() ([]byte, error) { return t, nil }
 
 func (e *encoder) sendIfFull() {
 	if len(e.buf) >= maxGap {

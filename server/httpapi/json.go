@@ -23,9 +23,12 @@ func formatTime(ns int64) string {
 }
 
 // encode returns v as a single line of JSON, without the newline.
-func encode(v any) []byte {
-	var b bytes.Buffer
-	enc := json.NewEncoder(&b)
+func encode(v any) []byte { return appendJSON(nil, v) }
+
+// appendJSON appends the result of encode to dst.
+func appendJSON(dst []byte, v any) []byte {
+	b := bytes.NewBuffer(dst)
+	enc := json.NewEncoder(b)
 	enc.SetEscapeHTML(false)
 	if err := enc.Encode(v); err != nil {
 		panic(fmt.Sprintf("httpapi: encode %T: %v", v, err))

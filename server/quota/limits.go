@@ -23,7 +23,7 @@ type Limits struct {
 	// doozer is for small files). A larger write fails with TOO_LARGE.
 	MaxValue int
 	// MaxCommand is the maximum size of a write in the log in bytes (8 MiB). A
-	// transaction can have 128 values, but its log entry must not delay the
+	// transaction can have many values, but its log entry must not delay the
 	// heartbeats behind it. A larger write fails with TOO_LARGE.
 	MaxCommand int
 

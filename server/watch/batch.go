@@ -9,6 +9,7 @@ import (
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/internal/changes"
+	"github.com/doozer-store/doozer/server/internal/nocopy"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
@@ -23,8 +24,11 @@ type batch struct {
 	grant  *quota.Grant // nil if the batch is too small to count and to share
 
 	// Each form of the events is created for the first watch that needs it.
-	encoded func() mem.Buffer
+	encoded func() mem.BufferSlice
 	decoded func() []*doozerpb.Event
+	// pooled is the encoded form, if that must be freed with the grant. Each message has
+	// a reference of its own.
+	pooled mem.BufferSlice
 }
 
 func newBatch(events []*store.Event) *batch {
@@ -32,13 +36,7 @@ func newBatch(events []*store.Event) *batch {
 	for _, e := range events {
 		b.size += wire.BytesSize(wire.EventSize(e))
 	}
-	b.encoded = sync.OnceValue(func() mem.Buffer {
-		buf := make([]byte, 0, b.size)
-		for _, e := range events {
-			buf = wire.AppendWatchEvent(buf, e)
-		}
-		return mem.SliceBuffer(buf)
-	})
+	b.encoded = sync.OnceValue(b.encode)
 	b.decoded = sync.OnceValue(func() []*doozerpb.Event {
 		decoded := make([]*doozerpb.Event, len(events))
 		for i, e := range events {
@@ -47,6 +45,30 @@ func newBatch(events []*store.Event) *batch {
 		return decoded
 	})
 	return b
+}
+
+// encode encodes the events as fields of a WatchResponse. A full node has no room for garbage, so a
+// large batch refers to its values, or has a buffer of grpc's pool.
+func (b *batch) encode() mem.BufferSlice {
+	if nocopy.Suits(b.size, len(b.events)) {
+		// Can't fail, because all strings were checked for valid UTF-8 when received.
+		parts, _ := nocopy.Marshal(&doozerpb.WatchResponse{Events: b.decoded()})
+		return parts
+	}
+	if b.grant == nil {
+		return mem.BufferSlice{mem.SliceBuffer(b.appendEvents(make([]byte, 0, b.size)))}
+	}
+	buf := mem.DefaultBufferPool().Get(b.size)
+	*buf = b.appendEvents((*buf)[:0])
+	b.pooled = mem.BufferSlice{mem.NewBuffer(buf, mem.DefaultBufferPool())}
+	return b.pooled
+}
+
+func (b *batch) appendEvents(buf []byte) []byte {
+	for _, e := range b.events {
+		buf = wire.AppendWatchEvent(buf, e)
+	}
+	return buf
 }
 
 // batches has the batches that are being sent. It is safe for concurrent use.
@@ -93,7 +115,10 @@ func (c *batches) intern(events []*store.Event, room *quota.Reservation) *batch 
 	if !room.Empty() && !room.InAllowance() {
 		c.byKey[key] = b
 	}
-	b.grant = room.Share(func() { c.remove(key, b) })
+	b.grant = room.Share(func() {
+		c.remove(key, b)
+		b.pooled.Free()
+	})
 	return b
 }
 

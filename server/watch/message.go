@@ -173,7 +173,9 @@ func (x *message) eventBytes() (n int) {
 // appendEvents appends the encoded events to parts.
 func (x *message) appendEvents(parts mem.BufferSlice) mem.BufferSlice {
 	if x.batch != nil {
-		return append(parts, x.batch.encoded())
+		encoded := x.batch.encoded()
+		encoded.Ref()
+		return append(parts, encoded...)
 	}
 	for _, e := range x.events {
 		parts = append(parts, e.buffer())

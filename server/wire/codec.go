@@ -7,6 +7,8 @@ import (
 	grpcproto "google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/doozer-store/doozer/server/internal/nocopy"
 )
 
 // codec is grpc's protobuf codec with two more types:
@@ -47,8 +49,8 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	case *Encoded:
 		return m.Parts, nil
 	case proto.Message:
-		if proto.Size(m) >= largeMessage {
-			return encodeLarge(m)
+		if nocopy.SuitsMessage(m) {
+			return nocopy.Marshal(m)
 		}
 	}
 	return c.CodecV2.Marshal(v)

@@ -203,15 +203,9 @@ func fitTrailer(e *doozerpb.Error) *doozerpb.Error {
 		return e
 	}
 	// Make a copy, because the file may belong to the store.
-	out := &doozerpb.Error{
-		Code: e.Code, Message: e.Message, Path: e.Path, Rev: e.Rev, Index: e.Index, Op: e.Op, RetryMs: e.RetryMs,
-		OldestTime: e.OldestTime,
-	}
-	if p := e.Present; p != nil {
-		out.Present = &doozerpb.File{
-			Path: p.Path, Rev: p.Rev, Len: p.Len, Time: p.Time, Author: p.Author, Message: p.Message, Exists: p.Exists,
-			IsDir: p.IsDir, Hash: p.Hash, Created: p.Created, Version: p.Version,
-		}
+	out := proto.CloneOf(e)
+	if out.Present != nil {
+		out.Present.Value = nil
 	}
 	for _, leaveOut := range []func(){
 		func() {

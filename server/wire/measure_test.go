@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
@@ -80,5 +81,21 @@ func TestLargeMessageRefersToValues(t *testing.T) {
 	}
 	if copied > parts.Len()/8 {
 		t.Errorf("%d of %d bytes were copied", copied, parts.Len())
+	}
+}
+
+// Below 4 MiB, only large values are worth a reference.
+func TestSmallerMessageRefersToLargeValues(t *testing.T) {
+	for _, row := range []struct {
+		keys, size int
+		refers     bool
+	}{{1, 1000, false}, {1000, 1000, false}, {1, 64 << 10, true}, {3, 1 << 20, true}} {
+		value := make([]byte, row.size)
+		keys := &pb.RangeResponse{Kvs: slices.Repeat([]*mvccpb.KeyValue{{Value: value}}, row.keys)}
+		parts, err := NewCodec().Marshal(&pb.TxnResponse{Responses: []*pb.ResponseOp{{Response: &pb.ResponseOp_ResponseRange{ResponseRange: keys}}}})
+		refers := slices.ContainsFunc(parts, func(part mem.Buffer) bool { return &part.ReadOnlyData()[0] == &value[0] })
+		if err != nil || refers != row.refers {
+			t.Errorf("%+v: refers to the value: %v, %v", row, refers, err)
+		}
 	}
 }

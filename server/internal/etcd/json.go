@@ -3,7 +3,9 @@ package etcd
 import (
 	"bufio"
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
+	"errors"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -40,6 +42,12 @@ func writeJSON(w *bufio.Writer, m proto.Message) error {
 // writeMember writes a field of m, which must be set.
 func writeMember(w *bufio.Writer, m protoreflect.Message, field protoreflect.FieldDescriptor) error {
 	v := m.Get(field)
+	if field.Kind() == protoreflect.BytesKind && !field.IsList() {
+		w.WriteString(`"` + field.TextName() + `":"`)
+		text := base64.NewEncoder(base64.StdEncoding, w)
+		_, err := text.Write(v.Bytes())
+		return errors.Join(err, text.Close(), w.WriteByte('"'))
+	}
 	if field.Message() == nil {
 		alone := m.New()
 		alone.Set(field, v)

@@ -1,0 +1,91 @@
+package server
+
+import (
+	"google.golang.org/grpc/mem"
+
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/internal/nocopy"
+	"github.com/doozer-store/doozer/server/wire"
+)
+
+// outMessage is a DoResponse under construction. It leaves hardly any garbage, for which a full
+// node has no room: it refers to large values, and copies the rest into buffers of grpc's pool.
+type outMessage struct {
+	parts     mem.BufferSlice // whole responses
+	buf       *[]byte         // more responses, or nil
+	size      int             // of parts and buf
+	copied    int             // the part of size that is in buffers of the pool
+	last      int             // copied of the previous message, as an estimate for this one
+	requests  int             // number of responses in the message
+	bytes     int             // size of their requests, for release
+	goingAway bool            // whether to set going_away
+}
+
+const (
+	// minOutBuffer is the size of the smallest buffer.
+	minOutBuffer = 4 << 10
+	// responseFraming bounds the bytes of a response that its EncodedSize omits.
+	responseFraming = 48
+)
+
+// add adds a, whose EncodedSize is size.
+func (o *outMessage) add(a *wire.Response, size int) {
+	o.requests++
+	o.bytes += a.Size
+	if large := withLargeValues(a, size); large != nil {
+		// Can't fail, because all strings were checked for valid UTF-8 when received.
+		parts, _ := nocopy.Marshal(&doozerpb.DoResponse{Responses: []*doozerpb.Response{large}})
+		o.parts = append(o.parts, parts...)
+		o.size += parts.Len()
+		return
+	}
+	if need := size + responseFraming; o.buf == nil || cap(*o.buf)-len(*o.buf) < need {
+		o.closeBuffer()
+		o.buf = mem.DefaultBufferPool().Get(max(minOutBuffer, need, o.last, o.copied))
+		*o.buf = (*o.buf)[:0]
+	}
+	before := len(*o.buf)
+	*o.buf = wire.AppendResponse(*o.buf, a)
+	o.size += len(*o.buf) - before
+	o.copied += len(*o.buf) - before
+}
+
+// withLargeValues returns a as a message if its values are too large to copy, and nil otherwise.
+func withLargeValues(a *wire.Response, size int) *doozerpb.Response {
+	switch {
+	case a.Err != nil:
+	case a.Event != nil && nocopy.Suits(size, 1):
+		get := &doozerpb.GetResponse{File: wire.FileOf(a.Event, true)}
+		return &doozerpb.Response{Tag: a.Tag, Result: &doozerpb.Response_Get{Get: get}}
+	case a.Page != nil && nocopy.Suits(size, len(a.Page.Entries)):
+		return &doozerpb.Response{Tag: a.Tag, Result: &doozerpb.Response_List{List: a.Page.Message()}}
+	}
+	return nil
+}
+
+// closeBuffer moves buf to parts.
+func (o *outMessage) closeBuffer() {
+	if o.buf != nil {
+		o.parts = append(o.parts, mem.NewBuffer(o.buf, mem.DefaultBufferPool()))
+		o.buf = nil
+	}
+}
+
+// finish returns head and the responses. The result owns the buffers of o.
+func (o *outMessage) finish(head []byte) mem.BufferSlice {
+	o.closeBuffer()
+	return append(mem.BufferSlice{mem.SliceBuffer(head)}, o.parts...)
+}
+
+// finishCopy is like finish, but appends the responses to head, and frees the buffers of o.
+func (o *outMessage) finishCopy(head []byte) mem.BufferSlice {
+	for _, part := range o.parts {
+		head = append(head, part.ReadOnlyData()...)
+	}
+	o.parts.Free()
+	if o.buf != nil {
+		head = append(head, *o.buf...)
+		mem.DefaultBufferPool().Put(o.buf)
+	}
+	return mem.BufferSlice{mem.SliceBuffer(head)}
+}
