@@ -46,6 +46,7 @@
 //
 // Clients write the sessions and queue entries of locks, and delete those of dead
 // clients. With a lock line, only the identity that wrote a file may change it.
-// Others may delete it once the session has expired. They can never create that session
-// again, or name an entry after it. Only nodes write the sessions of the HTTP API.
+// Others may delete it once the session has expired. While the history or another file
+// still names that session, they can't create it again; see sessions.go. They can't name an entry
+// after another's session either. Only nodes write the sessions of the HTTP API.
 package access
