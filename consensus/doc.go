@@ -5,6 +5,9 @@
 // A Node uses a Log, a Transport and a StateMachine. Its core makes all decisions and does
 // no I/O. A Node drives it with goroutines, and a simulation calls it directly.
 //
+// The core changes some of raft's messages, and raft would be unsafe here without holdVotes
+// and dropStaleAcks. "Upgrade raft" in CONTRIBUTING.md lists all changes and assumptions.
+//
 // # Goroutines
 //
 // Open starts five goroutines. Stop stops them and waits for them.
