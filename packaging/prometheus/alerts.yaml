@@ -292,7 +292,7 @@ groups:
       - record: doozer:redis_history_losses:fresh
         expr: doozer_redis_history_losses and doozer_redis_view_fresh == 1
       # In the last hour, it became known that a Redis failover has lost writes, or may have. Read
-      # the saved files first. A replay is safe only for keys that nobody has written since, and
+      # the saved files first. A replay is safe only for keys that no client has written since, and
       # never for a job queue.
       - alert: DoozerRedisLostWrites
         expr: max by (job, group) (doozer:redis_history_losses:fresh - min_over_time(doozer:redis_history_losses:fresh[1h])) > 0
