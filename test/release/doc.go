@@ -14,6 +14,6 @@
 // Additions are allowed, but new-exports.txt must name those to the Go API.
 //
 // Flags lists the flags of a program, and Keep compares such a list with each
-// release. If DOOZER_RELEASE is set, the tests record their lists instead of
+// release. If DOOZER_RELEASE is set, the tests record their new lines instead of
 // comparing them.
 package release

@@ -70,29 +70,52 @@ func root() string {
 }
 
 // Keep fails the test for each line of a release's file that is missing from has,
-// because users may rely on it. If a release is being recorded, Keep writes the
-// file instead.
+// because users may rely on it. If a release is being recorded, Keep instead adds the
+// lines that no release has to its file. So recording never removes a line.
 func Keep(t testing.TB, file string, has []string) {
 	t.Helper()
 	has = slices.Clone(has)
 	slices.Sort(has)
 	has = slices.Compact(has)
 	if dir := Recording(); dir != "" {
-		if err := os.WriteFile(filepath.Join(dir, file), []byte(strings.Join(has, "\n")+"\n"), 0o666); err != nil {
-			t.Fatal(err)
-		}
+		recordNew(t, dir, file, has)
 		return
 	}
 	for _, dir := range releasesWith(t, file) {
-		text, err := os.ReadFile(filepath.Join(dir, file))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for line := range strings.Lines(string(text)) {
-			line = strings.TrimSuffix(line, "\n")
+		for _, line := range readList(t, dir, file) {
 			if _, found := slices.BinarySearch(has, line); !found {
 				t.Errorf("release %s had a line that is now missing (%s): %s", filepath.Base(dir), file, line)
 			}
 		}
 	}
+}
+
+// recordNew adds those of lines that no release has to the file in dir. It modifies lines.
+func recordNew(t testing.TB, dir, file string, lines []string) {
+	t.Helper()
+	for _, release := range Releases(t) {
+		recorded := readList(t, release, file)
+		lines = slices.DeleteFunc(lines, func(line string) bool { return slices.Contains(recorded, line) })
+	}
+	if len(lines) == 0 {
+		return
+	}
+	lines = append(lines, readList(t, dir, file)...)
+	slices.Sort(lines)
+	if err := os.WriteFile(filepath.Join(dir, file), []byte(strings.Join(lines, "\n")+"\n"), 0o666); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// readList returns the lines of a release's file. A release that has added none has no file.
+func readList(t testing.TB, dir, file string) (lines []string) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(dir, file))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		lines = append(lines, strings.TrimSuffix(line, "\n"))
+	}
+	return lines
 }
