@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -59,11 +60,18 @@ func ParseTarget(target string) (t Target, err error) {
 // beginsWithPort reports whether the text after "doozer:" makes that a host, as in doozer:8046.
 func beginsWithPort(rest string) bool { return strings.IndexAny(rest, "0123456789") == 0 }
 
+// windowsPath matches a backslash before any colon, as in \\host\share\key, and a path with a
+// drive: C:\key, C:/key or C:web.key. It doesn't match the address c:8046.
+var windowsPath = regexp.MustCompile(`^[^:]*\\|^[A-Za-z]:([^:]*[\\/]|[^:]*\.(key|node)$)`)
+
 // isFile reports whether a target is a file name. That is the case if it starts
-// with /, ./ or ../, if it has the suffix of a key file, or if it has no colon and
-// either contains a slash or names an existing file.
+// with /, ./ or ../, if it is a Windows path, if it has the suffix of a key file, or if it has no
+// colon and either contains a slash or names an existing file.
 func isFile(target string) bool {
 	if strings.HasPrefix(target, "/") || strings.HasPrefix(target, "./") || strings.HasPrefix(target, "../") {
+		return true
+	}
+	if windowsPath.MatchString(target) {
 		return true
 	}
 	if !strings.ContainsAny(target, ":,") && (strings.HasSuffix(target, ".key") || strings.HasSuffix(target, ".node")) {

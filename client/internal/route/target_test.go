@@ -145,3 +145,21 @@ func TestParseTarget(t *testing.T) {
 		}
 	}
 }
+
+func TestWindowsPaths(t *testing.T) {
+	for _, path := range []string{
+		`C:\Users\ann\web.key`, `c:/Users/ann/web.key`, `C:\Users\Lee, Ann\.config\doozer\key`, `C:web.key`, `C:1\key`,
+		`\\host\share\key`, `\\?\C:\keys\web.key`, `\keys\web`, `.\key`, `..\key`, `keys\web`,
+	} {
+		for _, target := range []string{path, "doozer:?key=" + path} {
+			if got, err := ParseTarget(target); err != nil || got.Key != path {
+				t.Errorf("%s: key %q, %v", target, got.Key, err)
+			}
+		}
+	}
+	for _, target := range []string{"c:8046", "a:1,b:2", "a:1,web.key:2", "c:port", "c:", "a:1,http://b:2"} {
+		if isFile(target) {
+			t.Errorf("%s is taken for a file", target)
+		}
+	}
+}

@@ -233,6 +233,7 @@ describe('addresses', () => {
       [['http://me:secret@h1'], /can't contain a password/],
       [['doozer:?srv=example.com'], /srv= is not supported/],
       [['./missing.key'], /ENOENT.*missing.key/],
+      [['C:\\keys\\missing'], /ENOENT.*missing/],
       [[import.meta.filename.replace('files.test', 'helpers')], /is not a key file/],
       [[{ key: '-----BEGIN PRIVATE KEY-----' }], /pass the file's path/],
       [[{ nodes: [] }], /unknown option nodes/],

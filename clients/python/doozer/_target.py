@@ -248,7 +248,8 @@ def _split_uri(uri: StrPath | Iterable[str]) -> tuple[list[str], dict[str, str]]
         for name in query.keys() - {"ca", "key", "stay"}:
             raise ValueError(f"{name}= is not supported over HTTP: list the nodes")
         return query.pop("ca", []), {name: values[0] for name, values in query.items()}
-    is_path = "/" in uri or uri.endswith((".key", ".node")) or os.path.isfile(uri)
+    has_separator = "/" in uri or "\\" in uri
+    is_path = has_separator or uri.endswith((".key", ".node")) or os.path.isfile(uri)
     if is_path and "://" not in uri:
         return [], {"key": uri}
     return [address.strip() for address in uri.split(",") if address.strip()], {}

@@ -60,6 +60,12 @@ def test_bad_uri(uri: str, message: str) -> None:
     assert "secret" not in str(caught.value)
 
 
+@pytest.mark.parametrize("path", [r"C:\a\key", "C:/a/key", "C:a.key", r"\\h\a\key"])
+def test_windows_path_is_no_address(path: str) -> None:
+    with pytest.raises(FileNotFoundError):
+        doozer.Client(path)
+
+
 def test_missing_key_file() -> None:
     with pytest.raises(FileNotFoundError, match="missing.key"):
         doozer.Client("missing.key")
