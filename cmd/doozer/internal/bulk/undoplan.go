@@ -29,14 +29,14 @@ func (c *command) planUndo(ctx context.Context, now tree.Moment, byPath map[stri
 	for _, arg := range flags.only {
 		selected.globs = append(selected.globs, fileset.Of(arg).Globs...)
 	}
-	selected.ctl = !slices.ContainsFunc(paths, func(path string) bool { return !isSetting(path) })
+	selected.ctl = !slices.ContainsFunc(paths, func(path string) bool { return !tree.IsSetting(path) })
 	var plan tree.Plan
 	for _, path := range paths {
 		first := byPath[path][0]
 		if sameValue(first.before, current[path]) && !first.lacksBefore() {
 			continue
 		}
-		if isSetting(path) || !selected.omits(path, first.after) {
+		if tree.IsSetting(path) || !selected.omits(path, first.after) {
 			plan = append(plan, tree.Difference{Name: path, A: first.before, B: current[path]})
 		}
 	}

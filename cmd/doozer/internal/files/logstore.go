@@ -4,6 +4,7 @@ package files
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -20,8 +21,14 @@ func (c *command) logLatest(ctx context.Context, flags *logFlags) error {
 	if flags.limit == 0 && !flags.from.Given() {
 		flags.limit = latestChanges
 	}
+	flags.filtered = c.Format != cli.FormatJSON
 	return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
-		return c.logStore(ctx, db, flags)
+		err := c.logStore(ctx, db, flags)
+		if flags.omittedIn != "" {
+			c.Warn(fmt.Sprintf("this omits live state, such as locks, and the nodes' own files; "+
+				"to see all, name a path: doozer log %s -n %d", cli.ShellQuote(flags.omittedIn), latestChanges))
+		}
+		return err
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/livestate"
 	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/store"
 )
 
 // Plan lists the changes that bring files into a given state. In each Difference, Name
@@ -273,4 +274,9 @@ func (c Changes) Plan(ctx context.Context, db *client.Client) (Plan, error) {
 func (c Changes) PlanAll(ctx context.Context, db *client.Client, glob string, leave func(client.File) bool) (Plan, error) {
 	want := slices.DeleteFunc(c.files(), func(f client.File) bool { return c[f.Path].Del })
 	return plan(sourceOf(want), Moment{DB: db}.files(ctx, glob, leave))
+}
+
+// IsSetting reports whether path is one of the files below /ctl that administrators maintain.
+func IsSetting(path string) bool {
+	return access.IsRule(path) || path == store.LimitsFile || path == store.MaxClientsFile
 }

@@ -1,0 +1,194 @@
+package files
+
+// This file selects the changes for the text of a log without an argument. Like undo, it omits
+// live state and the nodes' own files.
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+	"github.com/doozer-store/doozer/internal/livestate"
+)
+
+const (
+	// Nodes can't filter a log, so a search reads the newest firstSearch changes beyond its limit.
+	// While it finds too few, it reads searchGrowth times as many. It ends with a warning after
+	// maxSearch, which is more than locks can put into the default history.
+	firstSearch  = 1000
+	searchGrowth = 20
+	maxSearch    = 400_000
+	// maxValueBytes limits the paths and values that one step of a search reads to tell a user's
+	// file from live state. For earlier changes, the path alone decides.
+	maxValueBytes = 1 << 20
+)
+
+// changeSeq yields changes like Client.Log.
+type changeSeq = iter.Seq2[client.Event, error]
+
+// logReader reads the log of one glob.
+type logReader func(context.Context, ...client.LogOption) changeSeq
+
+// logFilter filters the log of one glob.
+type logFilter struct {
+	read    logReader
+	limit   int // of the kept changes; 0 means no limit
+	warn    func(string)
+	omitted func() // is called if the result differs from the unfiltered log
+
+	// ordinary has the paths that look like live state, but have had a user's value.
+	ordinary map[string]bool
+}
+
+// logScan is the result of reading the newest changes without their values.
+type logScan struct {
+	kept        []client.Event
+	sizes       []int64 // of the path and value of every change
+	lastOmitted int64   // rev of the newest omitted change, or 0
+	needsValues bool    // a change was omitted because its path looks like live state
+}
+
+// changes yields the kept changes, oldest first.
+func (f *logFilter) changes(ctx context.Context, withValues bool) changeSeq {
+	return func(yield func(client.Event, error) bool) {
+		s, err := f.search(ctx)
+		if err != nil {
+			yield(client.Event{}, err)
+			return
+		}
+		since := int64(1)
+		if f.limit > 0 && len(s.kept) == f.limit {
+			since = s.kept[0].Rev
+		}
+		if s.lastOmitted >= since {
+			f.omitted()
+		}
+		if withValues && len(s.kept) > 0 {
+			f.yieldWithValues(ctx, s.kept, yield)
+			return
+		}
+		for _, ev := range s.kept {
+			if !yield(ev, nil) {
+				return
+			}
+		}
+	}
+}
+
+// yieldWithValues reads the kept changes again. There must be at least one.
+func (f *logFilter) yieldWithValues(ctx context.Context, kept []client.Event, yield func(client.Event, error) bool) {
+	for ev, err := range f.read(ctx, client.From(kept[0].Rev), client.To(kept[len(kept)-1].Rev)) {
+		if err != nil {
+			yield(ev, err)
+			return
+		}
+		if ev.Rev != kept[0].Rev || ev.Path != kept[0].Path {
+			continue
+		}
+		kept = kept[1:]
+		if !yield(ev, nil) || len(kept) == 0 {
+			return
+		}
+	}
+	yield(client.Event{}, fmt.Errorf("the history has just dropped rev %d; repeat the command", kept[0].Rev))
+}
+
+// search reads ever more of the history, until it has enough changes. If that takes half of the
+// remaining time, it returns what it has. ctx must have a deadline.
+func (f *logFilter) search(ctx context.Context) (*logScan, error) {
+	if f.limit == 0 || f.limit > maxSearch {
+		return f.step(ctx, 0)
+	}
+	extra := firstSearch
+	s, err := f.step(ctx, f.limit+extra)
+	if err != nil {
+		return nil, err
+	}
+	deadline, _ := ctx.Deadline()
+	deadline = deadline.Add(-time.Until(deadline) / 2)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	for len(s.kept) < f.limit && len(s.sizes) == f.limit+extra {
+		if extra >= maxSearch || !time.Now().Before(deadline) {
+			f.warn(fmt.Sprintf("looked only at the last %d changes; for earlier ones, name a path", len(s.sizes)))
+			break
+		}
+		wider, err := f.step(ctx, f.limit+extra*searchGrowth)
+		if err == nil {
+			s = wider
+			extra *= searchGrowth
+		} else if time.Now().Before(deadline) {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+// step is like scan, but also checks the values of the newest changes.
+func (f *logFilter) step(ctx context.Context, n int) (*logScan, error) {
+	s, err := f.scan(ctx, n)
+	if err != nil || !s.needsValues {
+		return s, err
+	}
+	known := len(f.ordinary)
+	for ev, err := range f.read(ctx, client.Last(s.newestWithin(maxValueBytes))) {
+		if err != nil {
+			return nil, err
+		}
+		if !ev.Del && livestate.KindOf(ev.Path, ev.Value) != livestate.KindAt(ev.Path) {
+			f.ordinary[ev.Path] = true
+		}
+	}
+	if len(f.ordinary) == known {
+		return s, nil
+	}
+	return f.scan(ctx, n)
+}
+
+// newestWithin returns how many of the newest changes fit into room bytes, but at least 1.
+func (s *logScan) newestWithin(room int64) int {
+	n := 0
+	for _, size := range slices.Backward(s.sizes) {
+		room -= size
+		if room < 0 {
+			break
+		}
+		n++
+	}
+	return max(n, 1)
+}
+
+// scan filters the newest n changes, or all if n is 0.
+func (f *logFilter) scan(ctx context.Context, n int) (*logScan, error) {
+	s := &logScan{}
+	leased := map[string]bool{} // a deletion doesn't show whether its key had a lease
+	for ev, err := range f.read(ctx, client.Last(n), client.NoValues()) {
+		if err != nil {
+			return nil, err
+		}
+		s.sizes = append(s.sizes, int64(len(ev.Path))+ev.Len)
+		hadLease := leased[ev.Path]
+		delete(leased, ev.Path)
+		switch {
+		case strings.HasPrefix(ev.Path, "/ctl/") && !tree.IsSetting(ev.Path):
+		case ev.Del && hadLease:
+		case !ev.Del && livestate.IsLeasedKey(ev.Path, ev.Message, ev.Rev):
+			leased[ev.Path] = true
+		case livestate.KindAt(ev.Path) != livestate.None && !f.ordinary[ev.Path]:
+			s.needsValues = true
+		default:
+			s.kept = append(s.kept, ev)
+			if f.limit > 0 && len(s.kept) > f.limit {
+				s.kept = s.kept[1:]
+			}
+			continue
+		}
+		s.lastOmitted = ev.Rev
+	}
+	return s, nil
+}
