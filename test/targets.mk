@@ -178,14 +178,7 @@ failover-clients:
 fuzz:
 	.ci/fuzz $(FOR)
 
-# One harness for all systems. It is a separate module.
-BENCHED ?= doozer,doozer-unary,etcd
-ROUNDS        ?= 5
-BENCH          = cd test/bench && $(GO) run . -out "$(abspath $(or $(OUT),bench-results))"
-
-.PHONY: bench bench-table bench-faults bench-quick bench-growth bench-growth-quick bench-scale bench-go
-bench:
-	$(BENCH) -work all -systems "$(BENCHED)" -rounds $(ROUNDS)
+.PHONY: bench-table bench-faults bench-quick bench-growth bench-go
 
 # ROWS is a regexp for the names of rows, REVS a list of git revisions, and FLAGS has
 # other flags of 'go run . table'.
@@ -197,17 +190,14 @@ bench-faults:
 	cd test/bench && $(GO) run . faults $(if $(DOCS),-docs "$(abspath $(DOCS))") $(FLAGS)
 
 bench-quick:
-	$(BENCH) -whole -work set,get,localget,fanout,kill -callers 1:1,64:16,1000:100 -watchers 1000 -keys 20000 \
-		-systems doozer,etcd -rounds 2 -for 1500ms -warm 500ms
+	$(MAKE) bench-table ROWS='^(set-|get-|alone-|events|kill)' FLAGS='-rounds 2 $(FLAGS)'
 
+SIZES ?= 100000 1000000
 bench-growth:
-	$(BENCH) -work growth -systems doozer -rounds $(ROUNDS)
-
-bench-growth-quick:
-	$(BENCH) -work growth -quick -systems doozer -rounds 1 -for 1s -warm 300ms -keys 10000
-
-bench-scale:
-	$(BENCH) -work scale -systems doozer -rounds 1
+	cd test/bench && for n in $(SIZES); do echo "$$n files"; \
+		$(GO) run . table -out "$(abspath $(or $(OUT),bench-results))/$$n" -keys $$n -files $$n -for 30s -rounds 3 \
+			-rows '^(set-64|get-64|list|memory|backup|restore|restore-read)$$' -revs "$(REVS)" $(FLAGS) || exit; \
+	done
 
 bench-go:
 	$(GO) test -run '^$$' -bench . -benchmem $$($(GO) list ./... | grep -v /test/)

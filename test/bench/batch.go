@@ -38,6 +38,18 @@ type sizes struct {
 	Keys, Files, Programs   int
 }
 
+// options are the settings and the state that the works of a batch share. See sizes and batch.
+type options struct {
+	duration, warmup, settle, idle time.Duration
+	value, files, programs         int
+	dir, bin                       string
+	profiles                       string // directory for the profiles of the current work
+
+	many      *fileSet // see manyFiles
+	steady    *fileSet // nil until it is loaded
+	loadFiles *fileSet // the files that throughput work reads and writes
+}
+
 // step is a work of tableWorks with one kind of client. Running it sets Figures or Err.
 type step struct {
 	Work, System string
@@ -141,8 +153,8 @@ func (b *batch) run(ready barriers) error {
 	o := &options{
 		duration: b.Sizes.For, warmup: b.Sizes.Warm, settle: b.Sizes.Settle, idle: b.Sizes.Idle,
 		files: b.Sizes.Files, programs: b.Sizes.Programs,
-		value: tableValue, faults: 1, dir: b.Dir, bin: b.Bin,
-		loadFiles: newFileSet("/load", b.Sizes.Keys, tableValue), progress: &progress{},
+		value: tableValue, dir: b.Dir, bin: b.Bin,
+		loadFiles: newFileSet("/load", b.Sizes.Keys, tableValue),
 	}
 	servers := newSystem(b.Servers)
 	var links network
@@ -170,7 +182,7 @@ func (b *batch) run(ready barriers) error {
 			o.profiles = filepath.Join(b.Profile, t.Work+"."+atRev(t.System, b.Rev))
 		}
 		if t.work().needsFiles {
-			if err := o.loadFiles.fillOnce(servers, o); err != nil {
+			if err := o.loadFiles.fillOnce(servers); err != nil {
 				return err
 			}
 		}

@@ -124,7 +124,7 @@ func (c *comparison) run() error {
 	if err := os.MkdirAll(c.out, 0o755); err != nil {
 		return err
 	}
-	c.results = newResults(nil, machine(dir))
+	c.results = newResults(machine(dir))
 	bins, err := c.build(dir)
 	if err != nil {
 		return err

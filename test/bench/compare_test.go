@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -133,3 +134,6 @@ func TestBadFlagsOfTheTable(t *testing.T) {
 		}
 	}
 }
+
+// unpadded removes the spaces that align tables.
+func unpadded(text string) string { return regexp.MustCompile(" +").ReplaceAllString(text, " ") }

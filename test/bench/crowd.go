@@ -8,11 +8,9 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 )
 
 // programsPerProcess limits the programs of one process. A program can have a
@@ -94,21 +92,6 @@ func (c *crowd) change() error {
 		return err
 	}
 	return c.run("await")
-}
-
-// reach returns the median time that a change takes to reach all programs, in seconds.
-func (c *crowd) reach() (float64, error) {
-	times := make([]float64, 5)
-	for i := range times {
-		time.Sleep(300 * time.Millisecond)
-		start := time.Now()
-		if err := c.change(); err != nil {
-			return 0, err
-		}
-		times[i] = time.Since(start).Seconds()
-	}
-	slices.Sort(times)
-	return times[len(times)/2], nil
 }
 
 // pids returns the ids of the processes.

@@ -1,27 +1,11 @@
 // Command bench compares the speed of doozer with other stores. It runs the same
 // measurements, called works, on doozer and etcd.
 //
-//	make bench-table REVS=v1,v2                     one table beside etcd; see below
-//	make bench-quick                                the main figures, in minutes
-//	make bench                                      all works, in hours
-//	cd test/bench && go run . -work set,get -callers 64:16 -systems doozer,etcd
-//	go run . -work open-set -rates 1000,5000        at a fixed rate
-//	go run . -work lock,handoff -waiters 1,10,100 -systems doozer,etcd
-//	go run . -work set -systems doozer,doozer@HEAD~1    the effect of a change
-//	go run . -work set -systems doozer=/old/doozerd,doozer=/new/doozerd
-//	go run . -work set,get -systems doozer,doozer-keys,etcd-tls    the cost of keys
-//	go run . -work growth -quick -systems doozer    how cost grows
-//	go run . -work grow-standbys -sizes 1000,3000 -systems doozer -rounds 1
-//	go run . -list
-//
 // Each system runs three servers on loopback, with default settings and its data on
-// the same disk. The results list all other settings. The works are divided into
-// groups. For each group, every system starts fresh servers, one system after
-// another. A round runs all groups, and rounds repeat. So the systems alternate
-// every few minutes, and a machine that becomes slower affects all of them. The
-// tables show the median of the rounds with the minimum and maximum, and the ratio
-// of the first system's median to the others'. results.json has every round, and
-// results.md has the tables. README.md describes the methods.
+// the same disk. The works are divided into groups. For each group, every system starts
+// fresh servers, one system after another. A round runs all groups, and rounds repeat. So
+// the systems alternate every few minutes, and a machine that becomes slower affects all
+// of them. README.md has the commands.
 //
 // The load shares the machine with the servers, so its own cost is part of the
 // measurement. caller describes what the load does for each call, and -profile
@@ -59,16 +43,13 @@
 //     clients and peers, and certificates on both sides.
 //   - doozer-etcd is doozer through its etcd port, with the clients of etcd-spread.
 //   - caller and callers make the calls. throughput.go has callers that wait for
-//     each response, openloop.go callers with a fixed rate.
-//   - work is one measurement. work.go lists all works. growth.go measures how cost
-//     grows, locks.go measures free locks and hand-offs, and recipes.go the
-//     guarantees of doozer's recipes. Each other kind has its own file.
+//     each response, latency.go callers with a fixed rate.
+//   - work is one measurement. rows.go lists all works.
 //   - crowd is thousands of programs in child processes, each with its own client.
-//   - results holds the figures by work, system and round. table.go and show.go
-//     present them. progress reports the state of a run.
+//   - results holds the figures by work, system and round.
 //
 // A measurement starts its callers, watchdog and watches, and waits for all of them
-// before it returns. progress runs a goroutine until it is stopped.
+// before it returns.
 //
 // All programs are built before the first round. etcd comes from its Go module. This
 // directory is a separate module, which keeps its dependencies out of doozer's module.

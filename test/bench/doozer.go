@@ -51,15 +51,6 @@ func (d *doozer) name() string {
 	return "doozer"
 }
 
-func (d *doozer) settings() string {
-	if d.bin != "" {
-		return output(d.bin, "version") + ", defaults"
-	}
-	return "doozerd " + revision(d.rev) + ", defaults" + map[bool]string{true: ", plain unary gRPC calls to the leader"}[d.unary] +
-		map[bool]string{true: ", HTTP requests to the leader"}[d.http] +
-		map[bool]string{true: ", with the keys of 'doozerd init': TLS 1.3 between nodes and to clients, both sides with certificates"}[d.keys]
-}
-
 func (d *doozer) start(bin, dir string, n int) error {
 	addrs, err := freeAddrs(4 * n)
 	if err != nil {
@@ -103,28 +94,6 @@ func (d *doozer) start(bin, dir string, n int) error {
 }
 
 func (d *doozer) use(n *network) { d.net = n }
-
-// join starts a standby, and waits until it has all data.
-func (d *doozer) join() error {
-	if d.keys {
-		return errNotDone
-	}
-	addrs, err := freeAddrs(3)
-	if err != nil {
-		return err
-	}
-	first := d.nodes()[0]
-	i := len(d.addrs)
-	name := fmt.Sprintf("n%d", i)
-	dir := filepath.Dir(first.dir)
-	err = d.run(dir, name, first.argv[0], "--name", name, "--data-dir", filepath.Join(dir, name), "--listen", addrs[0],
-		"--peer-listen", addrs[1], "--web", addrs[2], "--join", d.addrs[0])
-	if err != nil {
-		return err
-	}
-	d.addrs = append(d.addrs, addrs[0])
-	return awaitCaughtUp(d, i)
-}
 
 // makeKeys creates the key files of nodes and clients. addrs are the addresses that
 // start chose.
@@ -289,11 +258,6 @@ func (c *doozerConn) set(ctx context.Context, key string, value []byte) error {
 
 func (c *doozerConn) get(ctx context.Context, key string) error {
 	_, err := c.Get(ctx, key)
-	return err
-}
-
-func (c *doozerConn) localGet(ctx context.Context, key string) error {
-	_, err := c.Get(ctx, key, client.Local())
 	return err
 }
 

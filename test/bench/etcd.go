@@ -10,7 +10,6 @@ import (
 	"time"
 	"unsafe"
 
-	"go.etcd.io/etcd/api/v3/version"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 )
@@ -44,14 +43,6 @@ func (e *etcd) name() string {
 		return "etcd-spread"
 	}
 	return "etcd"
-}
-
-func (e *etcd) settings() string {
-	return "etcd " + version.Version + ", defaults; a client has one endpoint, " +
-		map[bool]string{false: "the leader", true: "each server in turn"}[e.spread] +
-		map[bool]string{true: "; HTTP requests to the JSON gateway"}[e.http] +
-		map[bool]string{true: "; its own TLS between servers and to clients, both sides with certificates; " +
-			"gRPC and HTTP on separate ports, which is faster"}[e.secure]
 }
 
 func (e *etcd) url(a string) string {
@@ -214,11 +205,6 @@ func (c *etcdConn) get(ctx context.Context, key string) error {
 	return err
 }
 
-func (c *etcdConn) localGet(ctx context.Context, key string) error {
-	_, err := c.Get(ctx, key, clientv3.WithSerializable())
-	return err
-}
-
 func (c *etcdConn) list(ctx context.Context, dir string) (int, error) {
 	r, err := c.Get(ctx, dir+"/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
 	if err != nil {
@@ -257,10 +243,6 @@ func (c *etcdConn) first(ctx context.Context, dir string) error {
 type doozerEtcd struct{ doozer }
 
 func (d *doozerEtcd) name() string { return "doozer-etcd" }
-
-func (d *doozerEtcd) settings() string {
-	return d.doozer.settings() + ", with --etcd; a client of etcd has one endpoint, each server in turn"
-}
 
 func (d *doozerEtcd) clients() *etcd { return &etcd{spread: true, addrs: d.etcdAddrs} }
 

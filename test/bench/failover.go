@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -24,14 +23,14 @@ type leaderFault struct {
 
 // killLeader measures outages after kill -9 of the leader.
 func killLeader(s system, o *options) (figures, error) {
-	return leaderOutages(s, o, leaderFault{inject: (*process).Kill, repair: restart})
+	return outageFigures(s, o, leaderFault{inject: (*process).Kill, repair: restart})
 }
 
 // freezeLeader measures outages after SIGSTOP of the leader. Its connections stay
 // open, as they do when a machine hangs, so the other servers notice the fault only
 // by a timeout.
 func freezeLeader(s system, o *options) (figures, error) {
-	return leaderOutages(s, o, leaderFault{
+	return outageFigures(s, o, leaderFault{
 		inject: func(p *process) { p.Signal(syscall.SIGSTOP) },
 		repair: func(s system, i int) error {
 			if err := s.nodes()[i].Signal(syscall.SIGCONT); err != nil {
@@ -43,20 +42,10 @@ func freezeLeader(s system, o *options) (figures, error) {
 	})
 }
 
-// leaderOutages injects a fault several times and returns the median and the
-// longest outage.
-func leaderOutages(s system, o *options, f leaderFault) (figures, error) {
-	var outages []float64
-	for range o.faults {
-		d, err := leaderOutage(s, o, f)
-		if err != nil {
-			return nil, err
-		}
-		outages = append(outages, ms(d))
-		o.progress.note("leader fault %d of %d: %.1f ms", len(outages), o.faults, ms(d))
-	}
-	slices.Sort(outages)
-	return figures{"outage p50 ms": outages[len(outages)/2], "outage max ms": outages[len(outages)-1]}, nil
+// outageFigures returns the result of leaderOutage as a figure.
+func outageFigures(s system, o *options, f leaderFault) (figures, error) {
+	outage, err := leaderOutage(s, o, f)
+	return figures{"outage ms": ms(outage)}, err
 }
 
 // leaderOutage injects a fault into the leader while 12 writers share 4
@@ -123,15 +112,4 @@ func leaderOutage(s system, o *options, f leaderFault) (time.Duration, error) {
 	}
 	outage := time.Duration(gap.Load())
 	return outage, f.repair(s, now)
-}
-
-// idle measures the processor time and memory of empty servers without clients.
-func idle(s system, o *options) (figures, error) {
-	time.Sleep(2 * time.Second) // let the work of the start finish
-	span := max(4*o.duration, 10*time.Second)
-	before := usedCPU(s)
-	time.Sleep(span)
-	used := usedCPU(s) - before
-	mem, err := usedMemory(s)
-	return figures{"all nodes, % of a core": 100 * float64(used) / float64(span), "memory MB": float64(mem) / 1e6}, err
 }

@@ -20,18 +20,18 @@ func (o *options) manyFiles() *fileSet {
 
 // fillOnce is like fill, but does nothing after it has succeeded. It is for a batch,
 // whose servers are never replaced.
-func (p *fileSet) fillOnce(s system, o *options) error {
+func (p *fileSet) fillOnce(s system) error {
 	if p.filled {
 		return nil
 	}
-	_, err := p.fill(s, o)
+	_, err := p.fill(s)
 	p.filled = err == nil
 	return err
 }
 
 // fill writes every file once. The figure "gap ms" is the longest time between two
 // completed writes.
-func (p *fileSet) fill(s system, o *options) (figures, error) {
+func (p *fileSet) fill(s system) (figures, error) {
 	n := len(p.paths)
 	what := path.Dir(p.paths[0])
 	cs, err := dialAll(s, min(fillConns, n))
@@ -46,9 +46,6 @@ func (p *fileSet) fill(s system, o *options) (figures, error) {
 	all.start(func(c *caller) {
 		began := all.now()
 		for k := int(next.Add(1) - 1); k < n && all.phase.Load() != over; k = int(next.Add(1) - 1) {
-			if k%1000 == 0 {
-				o.progress.note("%s of %s files below %s", thousands(fmt.Sprint(k)), thousands(fmt.Sprint(n)), what)
-			}
 			c.callStart.Store(began)
 			if err := c.conn.set(c.ctx, p.paths[k], p.value); err != nil {
 				all.abort(err)

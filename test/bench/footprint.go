@@ -6,15 +6,20 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/doozer-store/doozer/client/session"
 )
 
 // Works that measure what files and programs cost while nothing happens.
+
+// heartbeatInterval is the time between two heartbeats of a program's session.
+const heartbeatInterval = session.DefaultTTL / 3
 
 // storeMemory loads many files, and measures the servers' peak memory.
 func storeMemory(s system, o *options) (figures, error) {
 	stop := o.startProfiles(s)
 	defer stop()
-	if err := o.manyFiles().fillOnce(s, o); err != nil {
+	if err := o.manyFiles().fillOnce(s); err != nil {
 		return nil, err
 	}
 	for i := range s.nodes() {
@@ -104,4 +109,33 @@ func peakMB(pids []int) (float64, error) {
 		total += kb * 1024 / 1e6
 	}
 	return total, nil
+}
+
+func sum(list []float64) (total float64) {
+	for _, v := range list {
+		total += v
+	}
+	return total
+}
+
+// loadOf returns the percentage of a processor that each process uses during span.
+func loadOf(pids []int, span time.Duration) ([]float64, error) {
+	before := make([]time.Duration, len(pids))
+	start := time.Now()
+	for i, pid := range pids {
+		var err error
+		if before[i], err = cpuOf(pid); err != nil {
+			return nil, err
+		}
+	}
+	time.Sleep(span)
+	load := make([]float64, len(pids))
+	for i, pid := range pids {
+		after, err := cpuOf(pid)
+		if err != nil {
+			return nil, err
+		}
+		load[i] = 100 * float64(after-before[i]) / float64(time.Since(start))
+	}
+	return load, nil
 }

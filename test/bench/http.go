@@ -37,8 +37,6 @@ func (c *httpConn) do(ctx context.Context, method, path string, body []byte) ([]
 	return body, err
 }
 
-func (c *httpConn) localGet(context.Context, string) error { return errNotDone }
-
 func (c *httpConn) list(context.Context, string) (int, error) { return 0, errNotDone }
 
 func (c *httpConn) watch(context.Context, string, func(), func([]byte)) error { return errNotDone }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"unicode/utf8"
@@ -33,12 +34,45 @@ func updatePage(dir string, block blockFunc) error {
 	if dir == "" {
 		return nil
 	}
-	text, err := renderPage(dir, block)
+	text, err := renderPage(dir, nameMachineOnce(block))
 	if err != nil {
 		return err
 	}
 	return os.WriteFile(filepath.Join(dir, pageName), []byte(text), 0o644)
 }
+
+// sameMachine stands for the machine of the block "run".
+const sameMachine = "Machine: as at the top"
+
+// machineName matches the description of a machine without the speed of its disk, which differs
+// in every run.
+var machineName = regexp.MustCompile(`Machine: .*, data on [^,]+`)
+
+// nameMachineOnce wraps block, so that the blocks after "run" don't repeat its machine. If "run"
+// gets another machine, the blocks that remain get their description back.
+func nameMachineOnce(block blockFunc) blockFunc {
+	var before, after string // the machine of "run"
+	return func(name, old string) (string, bool) {
+		text, ok := block(name, old)
+		if name == "run" {
+			before = machineName.FindString(unwrap(old))
+			after = machineName.FindString(unwrap(text))
+			return text, ok
+		}
+		table, note, _ := strings.Cut(text, "\n\n")
+		if !strings.Contains(note, "Machine:") {
+			return text, ok
+		}
+		note = strings.Replace(unwrap(note), sameMachine, before, 1)
+		if after != "" {
+			note = strings.Replace(note, after+",", sameMachine+",", 1)
+		}
+		return table + "\n\n" + wrap("", note), ok
+	}
+}
+
+// unwrap returns text as one line.
+func unwrap(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // renderPage returns the page in dir with its blocks replaced.
 func renderPage(dir string, block blockFunc) (string, error) {
@@ -113,7 +147,8 @@ func (c *comparison) method() []string {
 		fmt.Sprintf(`Each idle program has its own client, a watch, and a session or lease with a TTL of %v.
 		They share a process, and are observed for %v.`, lockTTL, c.Idle),
 		`An outage is the longest time between two successful writes of 12 callers. The leader hangs by
-		SIGSTOP, so its connections stay open.`,
+		SIGSTOP, so its connections stay open. The election timeouts are the defaults: 500 ms for doozer,
+		and 1,000 ms for etcd. So the row of the hung leader mostly compares these settings.`,
 	}
 }
 

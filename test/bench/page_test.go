@@ -92,3 +92,28 @@ func TestThePageHasAllRows(t *testing.T) {
 		t.Errorf("the page names the run %d times, want once", n)
 	}
 }
+
+func TestTheMachineIsNamedOnce(t *testing.T) {
+	const faults = "<!-- bench faults -->\ntable\n\nMachine: Xeon, data\non ext4, a sync takes 1ms.\n<!-- /bench -->\n"
+	first, path := withPage(t, "<!-- bench run -->\n<!-- /bench -->\n<!-- bench port -->\n<!-- /bench -->\n"+faults)
+	for _, run := range []struct{ rows, processor, want string }{
+		{"", "Xeon", "Xeon, as at the top"},
+		{"^port-", "Xeon", "Xeon, as at the top, as at the top"},
+		{"^port-", "EPYC", "Xeon, EPYC, as at the top"},
+		{"", "EPYC", "EPYC, Xeon"}, // the faults were not measured again
+	} {
+		c := mustCompare(t, "-docs", first.docs, "-rows", run.rows)
+		c.Machine = run.processor + ", data on ext4, a sync takes 2ms"
+		if err := c.writePage(); err != nil {
+			t.Fatal(err)
+		}
+		var names []string
+		for _, text := range strings.Split(unwrap(readFile(t, path)), "Machine: ")[1:] {
+			name, _, _ := strings.Cut(text, ",")
+			names = append(names, name)
+		}
+		if got := strings.Join(names, ", "); got != run.want {
+			t.Errorf("after the rows %q on %s, the machines are %q, want %q", run.rows, run.processor, got, run.want)
+		}
+	}
+}

@@ -22,8 +22,8 @@ const programsArg = "-programs"
 // crowdFile is the file that all programs watch.
 const crowdFile = "/crowd"
 
-// A process starts startWidth programs at a time, and lets readWidth of them read.
-const startWidth, readWidth = 32, 512
+// A process starts startWidth programs at a time.
+const startWidth = 32
 
 // program stands for a user's program: it has its own client and connections.
 type program struct {
@@ -63,9 +63,8 @@ func runPrograms(target, count string) error {
 	var arg string // of the current command
 	var profile ownProfile
 	commands := map[string]func() error{
-		"watch":    func() error { return ps.each(startWidth, watch) },
-		"session":  func() error { return ps.each(startWidth, openSession) },
-		"read":     func() error { return ps.each(readWidth, ps.read) },
+		"watch":    func() error { return ps.each(watch) },
+		"session":  func() error { return ps.each(openSession) },
 		"await":    ps.awaitChange,
 		"check":    ps.check,
 		"profile":  func() error { return profile.start(arg) },
@@ -84,10 +83,10 @@ func runPrograms(target, count string) error {
 	return in.Err()
 }
 
-// each calls fn for every program, with up to width calls at a time.
-func (ps *programs) each(width int, fn func(*program) error) error {
+// each calls fn for every program, with up to startWidth calls at a time.
+func (ps *programs) each(fn func(*program) error) error {
 	var g errgroup.Group
-	g.SetLimit(width)
+	g.SetLimit(startWidth)
 	for i := range ps.list {
 		ps.list[i].index = i
 		g.Go(func() error { return fn(&ps.list[i]) })
@@ -138,11 +137,6 @@ func (ps *programs) openSession(p *program) error {
 	}
 	p.lost = span.Done()
 	return nil
-}
-
-func (ps *programs) read(p *program) error {
-	_, err := p.client.Get(ps.ctx, crowdFile)
-	return err
 }
 
 // awaitChange waits until all programs have received the next change.

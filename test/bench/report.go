@@ -69,11 +69,11 @@ func (c *cell) format(figure string, number func(float64) string) string {
 	if c.Missing != "" {
 		return "failed"
 	}
-	v, ok := c.spread(figure)
+	v, ok := c.median(figure)
 	if !ok {
 		return "–"
 	}
-	return number(v.median)
+	return number(v)
 }
 
 // bestEtcd returns the results of the arrangement of etcd with the best median in a row.
@@ -88,9 +88,9 @@ func (c *comparison) bestEtcd(r row) *cell {
 		cells = append(cells, cell)
 	}
 	byMedian := func(a, b *cell) int {
-		x, _ := a.spread(r.figure)
-		y, _ := b.spread(r.figure)
-		return cmp.Compare(x.median, y.median)
+		x, _ := a.median(r.figure)
+		y, _ := b.median(r.figure)
+		return cmp.Compare(x, y)
 	}
 	if higherIsBetter(r.figure) {
 		return slices.MaxFunc(cells, byMedian)

@@ -19,7 +19,7 @@ func backupAndRestore(s system, o *options) (figures, error) {
 		return nil, errNotDone
 	}
 	p := o.manyFiles()
-	if err := p.fillOnce(s, o); err != nil {
+	if err := p.fillOnce(s); err != nil {
 		return nil, err
 	}
 	file := filepath.Join(o.dir, "backup")

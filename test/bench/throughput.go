@@ -19,9 +19,6 @@ var calls = map[string]call{
 	"get": func(c *caller, b *workload) error {
 		return c.conn.get(c.ctx, b.key(c))
 	},
-	"localget": func(c *caller, b *workload) error {
-		return c.conn.localGet(c.ctx, b.key(c))
-	},
 	"list": func(c *caller, b *workload) error {
 		n, err := c.conn.list(c.ctx, b.dirs[c.rand.IntN(len(b.dirs))])
 		if err == nil && n == 0 {
@@ -37,12 +34,6 @@ var calls = map[string]call{
 			return conn.first(c.ctx, path.Dir(b.dirs[0]))
 		}
 		return errNotDone
-	},
-	"mixed": func(c *caller, b *workload) error {
-		if c.rand.IntN(10) == 0 {
-			return c.conn.set(c.ctx, b.key(c), b.value)
-		}
-		return c.conn.get(c.ctx, b.key(c))
 	},
 }
 

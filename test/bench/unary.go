@@ -36,11 +36,6 @@ func (c *unaryConn) get(ctx context.Context, key string) error {
 	return err
 }
 
-func (c *unaryConn) localGet(ctx context.Context, key string) error {
-	_, err := c.api.Get(ctx, &doozerpb.GetRequest{Path: key, Local: true})
-	return err
-}
-
 func (c *unaryConn) list(ctx context.Context, dir string) (n int, err error) {
 	stream, err := c.api.List(ctx, &doozerpb.ListRequest{Dir: dir})
 	if err != nil {

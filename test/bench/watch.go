@@ -102,7 +102,6 @@ func fanout(s system, o *options, n int) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	o.progress.note("%d watches begin", n)
 	w, err := startWatchers(s, n, func(int) string { return "/fan" })
 	if err != nil {
 		return nil, err
@@ -150,7 +149,6 @@ func fanout(s system, o *options, n int) (figures, error) {
 	if _, err := all.wait(); err != nil {
 		return nil, err
 	}
-	o.progress.note("the last of %d events arrive", writes.Load()*int64(n))
 	if err := w.awaitEvents(writes.Load()); err != nil {
 		return nil, err
 	}
