@@ -23,8 +23,8 @@ const (
 	firstSearch  = 1000
 	searchGrowth = 20
 	maxSearch    = 400_000
-	// maxValueBytes limits the paths and values that one step of a search reads to tell a user's
-	// file from live state. For earlier changes, the path alone decides.
+	// maxValueBytes limits the paths and values that one step of a search reads to recognize the
+	// files of users. For earlier changes, the path alone decides.
 	maxValueBytes = 1 << 20
 )
 
