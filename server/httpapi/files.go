@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"encoding/json"
 	"net/http"
 	"strconv"
@@ -100,7 +101,7 @@ func contentType(value []byte, accept string) string {
 // isText reports whether a browser should display value as text. Browsers never
 // execute a value, whatever its type.
 func isText(value []byte) bool {
-	return utf8.Valid(value) && strings.IndexFunc(string(value), func(c rune) bool {
+	return utf8.Valid(value) && bytes.IndexFunc(value, func(c rune) bool {
 		return c < ' ' && c != '\n' && c != '\r' && c != '\t'
 	}) < 0
 }
