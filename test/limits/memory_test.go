@@ -20,7 +20,14 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-var otherDoozerd = flag.String("doozerd", "", "run TestMemory with this `program`, for example of an earlier release")
+var otherDoozerd = flag.String("doozerd", "", "run TestMemory and TestGuest with this `program`, for example of an earlier release")
+
+func testedDoozerd(t *testing.T) string {
+	if *otherDoozerd != "" {
+		return *otherDoozerd
+	}
+	return programs.Doozerd(t)
+}
 
 const (
 	mib = 1 << 20
@@ -30,11 +37,13 @@ const (
 	smallValue = 768
 )
 
-// situations lists the ordinary actions of clients and operators. Each begins and ends with a full store.
-var situations = []struct {
+type situation struct {
 	name string
 	run  func(*fullCluster)
-}{
+}
+
+// situations lists the ordinary actions of clients and operators. Each begins and ends with a full store.
+var situations = []situation{
 	{"filling", (*fullCluster).fill},
 	{"large writers", (*fullCluster).largeWriters},
 	{"largest request", (*fullCluster).largestRequest},
@@ -53,10 +62,7 @@ var situations = []struct {
 func TestMemory(t *testing.T) {
 	need.Tier(t, need.Long)
 	need.Linux(t, "limits of memory")
-	doozerd := *otherDoozerd
-	if doozerd == "" {
-		doozerd = programs.Doozerd(t)
-	}
+	doozerd := testedDoozerd(t)
 	for _, c := range []struct {
 		name   string
 		memory int64

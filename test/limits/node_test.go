@@ -99,7 +99,11 @@ const smallFile = "/small"
 
 // start starts a cluster, and returns its leader.
 func start(t *testing.T, binary string, nodes int) *node {
-	c := cluster.Start(t, cluster.Options{Binary: binary, Nodes: nodes, Etcd: true})
+	return leaderOf(t, cluster.Start(t, cluster.Options{Binary: binary, Nodes: nodes, Etcd: true}))
+}
+
+// leaderOf returns the leader of c, once the store has a limit.
+func leaderOf(t *testing.T, c *cluster.Cluster) *node {
 	n := &node{Node: c.Leader(), t: t, cluster: c, db: c.Client(client.WithTimeout(patience))}
 	n.ctx, n.cancel = context.WithCancel(t.Context())
 	t.Cleanup(n.leave)
@@ -286,14 +290,20 @@ func (n *node) create(count int, path func(i int) string, value []byte) (rev int
 	return rev, err
 }
 
-// await waits until a metric has at least the given value.
-func (n *node) await(metric string, least int) {
+// await waits until a metric has at least the given value, and returns its value.
+func (n *node) await(metric string, least int) (value float64) {
 	n.t.Helper()
 	cluster.Eventually(n.t, patience, fmt.Sprint(metric, " reaches ", least), func() (bool, string) {
-		n.checkAlive()
-		_, rest, _ := strings.Cut(n.Metrics(), "\n"+metric+" ")
-		var value float64
-		fmt.Sscan(rest, &value)
+		value = n.metric(metric)
 		return value >= float64(least), fmt.Sprint(value)
 	})
+	return value
+}
+
+// metric returns the value of a metric, or 0 if the node doesn't have it.
+func (n *node) metric(name string) (value float64) {
+	n.checkAlive()
+	_, rest, _ := strings.Cut(n.Metrics(), "\n"+name+" ")
+	fmt.Sscan(rest, &value)
+	return value
 }

@@ -114,6 +114,18 @@ func (o opener) first(ctx context.Context, i int) error {
 	return stream.RecvMsg(nil)
 }
 
+// untilLarge is like first, but reads up to a response of 1 MiB.
+func (o opener) untilLarge(ctx context.Context, i int) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := o(ctx, i)
+	var b []byte
+	for err == nil && len(b) < mib {
+		err = stream.RecvMsg(&b)
+	}
+	return err
+}
+
 // rpc returns a call of a gRPC method.
 func (n *node) rpc(method string, request proto.Message) call {
 	return n.open(method, same(encode(request))).read

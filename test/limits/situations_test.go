@@ -24,9 +24,9 @@ import (
 // many is the number of programs that write or read at once.
 const many = 100
 
-// programs returns a Go client for each of many programs.
-func (f *fullCluster) programs() (clients []*client.Client, closeAll func()) {
-	for range many {
+// programs returns a Go client for each of count programs.
+func (f *fullCluster) programs(count int) (clients []*client.Client, closeAll func()) {
+	for range count {
 		clients = append(clients, f.cluster.Client(client.WithTimeout(patience)))
 	}
 	return clients, func() {
@@ -48,17 +48,23 @@ func retrying(c call) call {
 	}
 }
 
-// largeWriters writes values of 1 MiB from many programs, and then through the other ports at once.
-func (f *fullCluster) largeWriters() {
+// goWriters writes three values of 1 MiB from each of count programs.
+func (f *fullCluster) goWriters(count int) {
 	value := make([]byte, store.DefaultMaxValue)
-	clients, closeAll := f.programs()
+	clients, closeAll := f.programs(count)
 	defer closeAll()
-	f.serves("Go clients", many, func(ctx context.Context, i int) (err error) {
+	f.serves("Go clients", count, func(ctx context.Context, i int) (err error) {
 		for k := 0; k < 3 && err == nil; k++ {
 			_, err = clients[i].Set(ctx, largeFile(i+k), value)
 		}
 		return err
 	})
+}
+
+// largeWriters writes values of 1 MiB from many programs, and then through the other ports at once.
+func (f *fullCluster) largeWriters() {
+	f.goWriters(many)
+	value := make([]byte, store.DefaultMaxValue)
 	ways := []call{
 		f.rpc(setMethod, &doozerpb.SetRequest{Path: largeFile(0), Value: value}),
 		f.web("PUT", "/v1/files"+largeFile(0), value),
@@ -93,7 +99,7 @@ func (f *fullCluster) largeReaders() {
 		_, err := open(stalled, i)
 		f.check(err)
 	}
-	clients, closeAll := f.programs()
+	clients, closeAll := f.programs(many)
 	defer closeAll()
 	ways := []call{
 		func(ctx context.Context, i int) error {

@@ -1,0 +1,197 @@
+package limits
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/drill/cluster"
+	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+	doozerpb "github.com/doozer-store/doozer/proto"
+)
+
+var (
+	guestMiB   = flag.Int64("guest-mib", 512, "give each node of TestGuest this much memory")
+	guestOnly  = flag.String("guest-only", "", "run only the situations of TestGuest that match this `regexp`, after the start")
+	guestFiles = flag.Int("guest-files", 0, "tell TestGuest that it is inside the guest, and how many files the store has")
+)
+
+// guestData is the directory in which the guest finds the data of a full node.
+const guestData = "/full"
+
+// guestSituations has fewer calls than situations, because the guest is much slower.
+var guestSituations = []situation{
+	{"large readers", (*fullCluster).goReaders},
+	{"other readers", (*fullCluster).otherReaders},
+	{"large writers", func(f *fullCluster) { f.goWriters(10) }},
+	{"scattered writes", (*fullCluster).scatteredWrites},
+	{"backup", func(f *fullCluster) { f.check(f.db.Backup(f.ctx, io.Discard)) }},
+	{"snapshot", (*fullCluster).join},
+}
+
+// TestGuest checks that a kernel that enforces the limit of memory doesn't kill a full node. It
+// fills the node on this machine, and then runs itself again in a guest.
+func TestGuest(t *testing.T) {
+	if *guestFiles > 0 {
+		testInGuest(t)
+		return
+	}
+	need.Tier(t, need.Long)
+	need.Linux(t, "the guest's programs")
+	if runtime.GOARCH != "amd64" {
+		t.Skip("the guest runs only programs for amd64")
+	}
+	g := newGuest(t)
+	doozerd := testedDoozerd(t)
+	g.addProgram(doozerd, "doozerd")
+
+	memory := *guestMiB * mib
+	f := &fullCluster{node: start(t, container(t, doozerd, memory), 1), memory: memory, value: make([]byte, smallValue)}
+	f.fill()
+	f.lengthenLog()
+	f.Kill()
+	f.check(os.Rename(f.DataDir(), filepath.Join(g.root, guestData)))
+	g.run(memory, "-test.v", "-test.timeout=30m", "-test.run=^TestGuest$", fmt.Sprint("-guest-files=", f.files), "-guest-only="+*guestOnly)
+}
+
+// lengthenLog rewrites random files for most of the way from one checkpoint to the next. A node
+// that applies such a log at its start has many holes in its heap, and so little room.
+func (f *fullCluster) lengthenLog() {
+	random := rand.New(rand.NewPCG(1, 1))
+	for last := f.metric("doozer_index_checkpoint"); f.metric("doozer_index_checkpoint") == last; {
+		f.rewriteRandom(random, 1024)
+	}
+	for range 80 {
+		f.rewriteRandom(random, 1024)
+	}
+}
+
+// rewriteRandom rewrites count data files in one transaction.
+func (f *fullCluster) rewriteRandom(random *rand.Rand, count int) {
+	var txn client.Txn
+	stride := f.files / count
+	for i := range count {
+		txn.Do = append(txn.Do, client.SetOp(dataFile(i*stride+random.IntN(stride)), f.value))
+	}
+	_, err := f.db.Txn(f.ctx, txn)
+	f.check(err)
+}
+
+// testInGuest starts the full node, and runs the situations. See testdata/guest/init.
+func testInGuest(t *testing.T) {
+	c := cluster.Start(t, cluster.Options{Binary: "/bin/limited-doozerd", Nodes: 1, Etcd: true, NoStart: true})
+	n := c.Node("a")
+	if err := os.Rename(guestData, n.DataDir()); err != nil {
+		t.Fatal(err)
+	}
+	n.Move()
+	observe(t, "start", func() {
+		n.Start()
+		for code := 0; code != http.StatusOK && n.Running(); code, _ = n.Web("/readyz") {
+			time.Sleep(time.Second) // WaitReady would ask too often, and give up too soon
+		}
+	})
+	f := &fullCluster{node: leaderOf(t, c), value: make([]byte, smallValue), files: *guestFiles}
+	only := regexp.MustCompile(*guestOnly)
+	for _, s := range guestSituations {
+		if only.MatchString(s.name) {
+			observe(t, s.name, func() { s.run(f) })
+		}
+	}
+}
+
+// observe runs a situation, and logs what the control groups of both nodes have counted.
+func observe(t *testing.T, situation string, run func()) {
+	began := time.Now()
+	for _, name := range []string{"b", "a"} {
+		before := groupCounts(t, name)
+		var peak, anonymous, sockets int64
+		stop := every(t, 250*time.Millisecond, func() {
+			now := groupCounts(t, name)
+			peak = max(peak, now["anon"]+now["kernel"]+now["sock"]-now["slab_reclaimable"])
+			anonymous = max(anonymous, now["anon"])
+			sockets = max(sockets, now["sock"])
+			if now["oom_kill"] > 0 {
+				// The callers would retry for minutes.
+				fmt.Printf("%s: the kernel has killed node %s, after a peak of %d MiB\n", situation, name, peak/mib)
+				os.Exit(1)
+			}
+		})
+		defer func() {
+			stop()
+			if peak == 0 {
+				return
+			}
+			after := groupCounts(t, name)
+			t.Logf("%s, node %s: %v; peak without caches %d MiB (anonymous %d, sockets %d); %d waits for mapped pages; %d MiB read",
+				situation, name, time.Since(began).Round(time.Second), peak/mib, anonymous/mib, sockets/mib,
+				after["pgmajfault"]-before["pgmajfault"], (after["rbytes"]-before["rbytes"])/mib)
+		}()
+	}
+	run()
+}
+
+// groupCounts returns the counters of a node's control group.
+func groupCounts(t *testing.T, node string) map[string]int64 {
+	counts := map[string]int64{}
+	for _, file := range []string{"memory.stat", "memory.events", "io.stat"} {
+		text, err := os.ReadFile(filepath.Join("/sys/fs/cgroup", node, file))
+		if err != nil {
+			t.Error(err)
+		}
+		words := strings.Fields(strings.ReplaceAll(string(text), "=", " "))
+		for i := len(words) - 1; i > 0; i -= 2 { // io.stat begins with the device
+			counts[words[i-1]], _ = strconv.ParseInt(words[i], 10, 64)
+		}
+	}
+	return counts
+}
+
+// goReaders reads two values of 1 MiB from each of many programs.
+func (f *fullCluster) goReaders() {
+	clients, closeAll := f.programs(many)
+	defer closeAll()
+	f.serves("Go clients", many, func(ctx context.Context, i int) (err error) {
+		for k := 0; k < 2 && err == nil; k++ {
+			_, err = clients[i].Get(ctx, largeFile(i+k))
+		}
+		return err
+	})
+}
+
+// otherReaders reads about 1 MiB in each of the other ways.
+func (f *fullCluster) otherReaders() {
+	f.serves("gRPC", many, f.rpc(getMethod, &doozerpb.GetRequest{Path: largeFile(0)}))
+	page := &doozerpb.ListRequest{Glob: "/data/*", Values: true, Limit: 1000}
+	f.serves("pages", many, f.do(encode(&doozerpb.Request{TimeoutMs: uint32(patience.Milliseconds()), Op: &doozerpb.Request_List{List: page}})))
+	f.serves("HTTP", many, f.web("GET", "/v1/files"+largeFile(0), nil))
+	f.serves("etcd", many, retrying(f.rpc(rangeMethod, &pb.RangeRequest{Key: []byte("/0")})))
+}
+
+// scatteredWrites rewrites random files, and then large ones until a checkpoint has stored all that.
+func (f *fullCluster) scatteredWrites() {
+	f.rewriteRandom(rand.New(rand.NewPCG(2, 2)), 1500)
+	written := f.await("doozer_index_applied", 1)
+	for f.metric("doozer_index_checkpoint") < written {
+		f.set(largeFile(0), make([]byte, mib))
+	}
+}
+
+// join adds a node, which needs a snapshot.
+func (f *fullCluster) join() {
+	f.awaitLog(f.cluster.Join("b"), "snapshot installed")
+	f.cluster.WaitEqual(patience)
+}
