@@ -207,7 +207,7 @@ func errorOf(e *doozerpb.Error) error {
 func responseError(e *doozerpb.Error, k *call, l *route.Link) error {
 	err := errorOf(e)
 	switch {
-	case e.GetCode() == doozerpb.Code_NO_QUORUM && l.Status().Age > 0:
+	case e.GetCode() == doozerpb.Code_NO_QUORUM && l.Status().Age > 0 && !k.Local:
 		return noMajorityError(l)
 	case k.Verb == pipe.VerbTxn && e.GetPath() != "":
 		return &TxnError{Index: int(e.GetIndex()), Op: e.GetOp(), Path: e.GetPath(), Err: err}
