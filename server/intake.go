@@ -222,6 +222,12 @@ func (in *intake) read(r *wire.Request) {
 		in.respond(r, wire.Response{Err: badRev()})
 		return
 	}
+	if local && x.rev == 0 && !x.list.findsNodes() {
+		if e := in.d.s.checkLocal(); e != nil {
+			in.respond(r, wire.Response{Err: e})
+			return
+		}
+	}
 	if local || x.rev > 0 {
 		in.local = in.local.add(in.d, x, in.expect())
 		in.local.needsAge = in.local.needsAge || local

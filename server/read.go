@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/doozer-store/doozer/consensus"
@@ -42,6 +43,15 @@ func (s *Server) quarantineError() *doozerpb.Error {
 	return nil
 }
 
+// checkLocal returns an error if the node can't serve a local read of its latest state. Without
+// the cluster's data, it would report files as missing that exist.
+func (s *Server) checkLocal() *doozerpb.Error {
+	if s.cfg.HasData == nil || s.cfg.HasData() {
+		return nil
+	}
+	return wire.Errorf(doozerpb.Code_NO_QUORUM, "node %s does not have the cluster's data yet: wait, or ask another node", s.cfg.Name)
+}
+
 // prepare returns when a unary read at rev can be performed.
 func (s *Server) prepare(ctx context.Context, rev int64, local bool) *doozerpb.Error {
 	switch {
@@ -50,7 +60,7 @@ func (s *Server) prepare(ctx context.Context, rev int64, local bool) *doozerpb.E
 	case rev > 0:
 		return s.hub.WaitRev(ctx, s.gate.Caller(ctx), rev)
 	case local:
-		return nil
+		return s.checkLocal()
 	default:
 		return s.readIndex(ctx)
 	}
@@ -127,6 +137,13 @@ func (s *Server) newLister(who access.Caller, req *doozerpb.ListRequest) (*liste
 	}
 	l.glob = g
 	return l, nil
+}
+
+// findsNodes reports whether l, which may be nil, asks which nodes this one knows. Clients of all
+// versions do that on their Do stream before they report the status. So checkLocal must not
+// apply, or nobody could find out why a node has no data.
+func (l *lister) findsNodes() bool {
+	return l != nil && strings.HasPrefix(l.req.Glob, "/ctl/node/*/")
 }
 
 // pageSpace counts what a page has and may still get.

@@ -55,6 +55,9 @@ type Config struct {
 	// and another one. Both return "" if all is well, and both may be nil.
 	NotReady func() string
 	Trouble  func(id uint64) string
+	// HasData reports whether Machine has the cluster's data, however old. Until it has,
+	// local reads are unavailable. Nil means that it has.
+	HasData func() bool
 	// AskLeader asks the leader, which is another node, for ID, Match and Silent of
 	// all members. It returns nil if the leader doesn't respond before ctx is done.
 	// May be nil.
@@ -182,6 +185,7 @@ func newServer(cfg Config, now func() time.Time) *Server {
 	s.hub = watch.New(watch.Config{
 		Machine: s.machine, Limits: &s.limits, Shares: s.shares, Counters: &s.metrics.watches, Now: wall,
 		Serving: s.serving, ReadIndex: s.readIndex, AppendHeader: s.appendHeader, Denied: s.gate.Denied,
+		CheckLocal: s.checkLocal,
 	})
 	return s
 }

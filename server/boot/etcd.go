@@ -52,7 +52,7 @@ func (n *Node) openEtcd() error {
 	cfg := etcd.Config{
 		Listener: n.etcdLis, Surplus: n.etcdLis.Surplus, Identify: identifyConn, Gate: n.server.Local().Gate(), Limits: n.cfg.limits, Store: db,
 		Name: n.id.Name, State: n.machine, Node: n.server.Local(), Fresh: n.server.Local().Freshness(),
-		Raft: n.consensus.Status, DBSize: func() int64 { return CheckpointSize(n.cfg.DataDir) },
+		HasData: n.member.HasData, Raft: n.consensus.Status, DBSize: func() int64 { return CheckpointSize(n.cfg.DataDir) },
 		ElectionTimeout: n.cfg.ElectionTimeout, Metrics: n.metrics.Registry(), Log: n.cfg.Logger,
 	}
 	if n.cfg.keys != nil {

@@ -9,7 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/memory"
@@ -49,8 +51,8 @@ func TestFirstWrite(t *testing.T) {
 		if r, err := b.Status(ctx, &doozerpb.StatusRequest{}); err != nil || r.NotReady == "" {
 			t.Errorf("status before the founding: %v, %v", r, err)
 		}
-		if _, err := b.Rev(ctx, &doozerpb.RevRequest{Local: true}); err != nil {
-			t.Errorf("local read before the founding: %v", err)
+		if _, err := b.Rev(ctx, &doozerpb.RevRequest{Local: true}); status.Code(err) != codes.Unavailable {
+			t.Errorf("local read before the founding: %v, want Unavailable", err)
 		}
 		start("a")
 		start("c")

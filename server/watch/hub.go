@@ -16,7 +16,7 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// Config configures a Hub. All fields are required.
+// Config configures a Hub. Only CheckLocal is optional.
 type Config struct {
 	Machine  *state.Machine
 	Limits   *quota.Limits
@@ -28,6 +28,8 @@ type Config struct {
 	// ReadIndex returns once Machine includes every write acknowledged before the
 	// call.
 	ReadIndex func(ctx context.Context) *doozerpb.Error
+	// CheckLocal returns an error if a watch can't start without ReadIndex.
+	CheckLocal func() *doozerpb.Error
 	// AppendHeader appends the encoded header of a response as field num of a
 	// message.
 	AppendHeader func(b []byte, num protowire.Number) []byte

@@ -192,6 +192,9 @@ func (t *watchSet) accept(o *doozerpb.WatchesRequest_Open) *watcher {
 	m.nextProgress = t.hub.Now().Add(m.interval)
 	m.ctx, m.cancel = context.WithCancel(t.ctx)
 	e := m.parse()
+	if e == nil && m.req.Local && t.hub.CheckLocal != nil {
+		e = t.hub.CheckLocal()
+	}
 	if e == nil {
 		e = t.reserve(m)
 	}

@@ -166,6 +166,11 @@ func (s *Server) serveJSON(w http.ResponseWriter, r *http.Request, method string
 		x.fail(noEnvelope, status.Error(codes.PermissionDenied, "the etcd port does not serve browsers; use doozer's web port"))
 		return
 	}
+	if err := s.awaitOpen(); err != nil {
+		s.countCall(method, err)
+		x.fail(noEnvelope, err)
+		return
+	}
 	x.room = s.gate.NewReservation(x.ctx)
 	defer x.room.Release()
 	x.ctx = quota.WithReservation(x.ctx, x.room)

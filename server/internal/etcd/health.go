@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
 )
 
@@ -31,7 +30,7 @@ func (s *Server) routeProbes(mux *http.ServeMux) {
 			{"serializable_read", s.checkLive},
 		},
 		"/readyz": {
-			{"data_corruption", s.checkLocalRead}, // a node that differs from the majority refuses all reads
+			{"data_corruption", s.checkState}, // a node that differs from the majority refuses all reads
 			{"serializable_read", s.checkLocalRead},
 			{"linearizable_read", s.checkMajority},
 			{"non_learner", s.checkVoter},
@@ -47,7 +46,7 @@ func (s *Server) routeProbes(mux *http.ServeMux) {
 
 var errNoReads = errors.New("RANGE ERROR: the node serves no reads; see 'doozer status'")
 
-// checkLive is like checkLocalRead, but passes while reads wait for the load of a snapshot.
+// checkLive is like checkState, but passes while reads wait for the load of a snapshot.
 func (s *Server) checkLive(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -57,13 +56,23 @@ func (s *Server) checkLive(ctx context.Context) error {
 	return nil
 }
 
-func (s *Server) checkLocalRead(ctx context.Context) error {
+// checkState checks that the node can read its state, even an empty one. Otherwise a liveness
+// probe would end each node that joins.
+func (s *Server) checkState(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if _, err := s.db.Rev(ctx, client.Local()); err != nil {
+	if _, err := s.db.Members(ctx); err != nil {
 		return errNoReads
 	}
 	return nil
+}
+
+// checkLocalRead checks that the port serves serializable reads.
+func (s *Server) checkLocalRead(ctx context.Context) error {
+	if !s.isOpen() {
+		return errNoReads
+	}
+	return s.checkState(ctx)
 }
 
 func (s *Server) checkMajority(ctx context.Context) error {
@@ -86,7 +95,7 @@ func (s *Server) checkVoter(context.Context) error {
 func (s *Server) serveHealth(w http.ResponseWriter, r *http.Request) {
 	check := s.checkMajority
 	if r.URL.Query().Get("serializable") == "true" {
-		check = s.checkLocalRead
+		check = s.checkState
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if err := check(r.Context()); err != nil {

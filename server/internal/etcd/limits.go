@@ -84,6 +84,9 @@ const (
 )
 
 const (
+	// leaderlessAfter is the number of election timeouts without a leader after which a node
+	// that has just started serves its old data. A leader that runs is heard sooner.
+	leaderlessAfter = 2
 	// probeEvery is the interval at which the server revokes expired leases.
 	probeEvery = 250 * time.Millisecond
 	// advanceEvery is the interval at which a quiet watch records that it has missed nothing.

@@ -47,6 +47,9 @@ func (s *Server) accept(forGRPC, forHTTP *branch) {
 		}
 		s.wg.Go(func() {
 			isGRPC, err := s.handshake(c)
+			if isGRPC {
+				err = s.awaitOpen()
+			}
 			switch {
 			case err != nil:
 				c.Close()

@@ -56,6 +56,8 @@ type Config struct {
 	Name  string
 	State *state.Machine
 	Node  Node
+	// HasData reports whether State has the cluster's data, however old.
+	HasData func() bool
 	// Fresh knows whether the node is up to date.
 	Fresh *freshness.Tracker
 	// Raft returns the status of the node, and DBSize the size of its checkpoint in bytes.
@@ -87,6 +89,9 @@ type Server struct {
 	serving context.Context // done when the server begins to stop
 	stop    context.CancelFunc
 	wg      sync.WaitGroup // all goroutines, and the connections of http
+
+	opened context.Context // done when the port begins to serve calls; see open.go
+	open   context.CancelFunc
 
 	// The ids and the term for headers.
 	node          uint64
@@ -152,6 +157,7 @@ func Start(cfg Config) *Server {
 	}
 	s.gate.Exempt(exemptMethods...)
 	s.serving, s.stop = context.WithCancel(context.Background())
+	s.opened, s.open = context.WithCancel(context.Background())
 	s.registerMetrics()
 	raft := cfg.Raft()
 	s.node = raft.ID
@@ -168,6 +174,8 @@ func Start(cfg Config) *Server {
 	s.wg.Go(func() { s.accept(forGRPC, forHTTP) })
 	s.wg.Go(func() { _ = s.grpc.Serve(forGRPC) }) // a branch fails only when it is closed
 	s.wg.Go(func() { _ = s.http.Serve(forHTTP) })
+	s.wg.Go(s.openWhenCaughtUp)
+	s.wg.Go(s.openWhenLeaderless)
 	s.wg.Go(func() { s.followLeases(s.serving) })
 	s.wg.Go(func() { s.followNode(s.serving) })
 	return s

@@ -28,6 +28,22 @@ func (m *Member) IsSetUp() bool {
 	return ok
 }
 
+// HasData reports whether this node has the data of its cluster, however old. A node that has
+// joined must have applied its own admission. Before that, it is empty, or replays a past in
+// which it did not exist. The answer follows from the state, so it is the same after a restart.
+func (m *Member) HasData() bool {
+	if m.hasData.Load() {
+		return true
+	}
+	incarnation, _ := m.file(ctl.Path(m.id.ID, "incarnation"))
+	admitted := !m.id.Joined() || incarnation == m.id.Incarnation
+	if !admitted || !m.IsSetUp() {
+		return false
+	}
+	m.hasData.Store(true)
+	return true
+}
+
 // setUp writes the id, settings and level of a new cluster. Each step skips what is
 // already done, so it can be repeated, also by another leader. The steps use one
 // rev for each first member, one for the level, and one for the remaining files.
