@@ -143,7 +143,7 @@ func (s *Store) scanGlob(g *Glob, sc *Scan, enter, visit func(*node) bool) (more
 		nodes:  s.nodes,
 		latest: sc.Rev == s.rev,
 		from:   max(sc.After, g.prefix),
-		stop:   func(path string) bool { return path > g.prefix && !strings.HasPrefix(path, g.prefix) },
+		stop:   func(path string) bool { return !strings.HasPrefix(path, g.prefix) && path > g.prefix },
 		enter:  func(n *node) bool { return enter(n) && g.reachesBelow(n.path) },
 		visit: func(n *node) bool {
 			if n.path <= sc.After {

@@ -105,6 +105,24 @@ func Key(path string) []byte {
 	return key
 }
 
+// PlainKey returns the key whose path is given, if that key is a part of the path, as most are.
+// Otherwise it returns "", and only AppendKey knows whether there is a key.
+func PlainKey(path string) string {
+	if !strings.HasPrefix(path, KeyDir) || path[len(path)-1] != '=' || len(path) > foldAt {
+		return ""
+	}
+	key := path[len(KeyDir)-1 : len(path)-1]
+	for i := range len(key) {
+		if plain[key[i]] {
+			continue
+		}
+		if key[i] != '/' || i+1 < len(key) && escaped(key[i+1], 0) {
+			return ""
+		}
+	}
+	return key
+}
+
 // AppendKey appends the key whose path is given to b. If no key has exactly this path, it
 // returns nil and false.
 func AppendKey(b []byte, path string) ([]byte, bool) {

@@ -59,6 +59,9 @@ func TestKeyAcceptsOnlyPaths(t *testing.T) {
 		from := len(path) - r.IntN(min(len(path), 12))
 		to := min(from+r.IntN(3), len(path))
 		path = path[:from] + parts[r.IntN(len(parts))] + path[to:]
+		if got := etcdfile.PlainKey(path); got != "" && got != string(etcdfile.Key(path)) {
+			t.Fatalf("PlainKey(%q) = %q, but its key is %q", path, got, etcdfile.Key(path))
+		}
 		if got := etcdfile.Key(path); got != nil && etcdfile.Path(got) != path {
 			t.Fatalf("Key(%q) = %q, whose path is %q", path, got, etcdfile.Path(got))
 		}

@@ -21,6 +21,12 @@ func (r keyRange) has(key []byte) bool {
 	return bytes.Compare(key, r.key) >= 0 && (r.unlimited() || bytes.Compare(key, r.end) < 0)
 }
 
+// hasPlain reports whether path belongs to a key of r that needs no decoding. r must not be single.
+func (r keyRange) hasPlain(path string) bool {
+	key := etcdfile.PlainKey(path)
+	return key != "" && key >= string(r.key) && (r.unlimited() || key < string(r.end))
+}
+
 // hasAny reports whether r may have a key with the prefix. r must not be single.
 func (r keyRange) hasAny(prefix []byte) bool {
 	return r.has(prefix) || bytes.HasPrefix(r.key, prefix)

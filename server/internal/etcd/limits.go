@@ -63,6 +63,10 @@ const (
 	retryGrowth = 16
 	// maxScans is the number of ranges that are read at once. Further ones wait.
 	maxScans = 16
+	// maxCounts is the number of pages whose counts a node remembers, and maxCountBytes the size
+	// of the two keys of such a page. Beyond them, the next page counts all its keys again.
+	maxCounts     = 256
+	maxCountBytes = 2 << 10
 	// scanStep is the number of files that a read visits before it lets the node apply writes.
 	scanStep = 512
 	// pausePerChange is the time that a large change waits after repeated conflicts, for each

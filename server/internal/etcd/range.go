@@ -49,15 +49,20 @@ func (t *txn) fill(res *pb.RangeResponse, r *pb.RangeRequest, rev int64, changes
 	changed := changesIn(keys, changes)
 	p := newPage(t.attempt, r)
 	var err error
-	if !keys.single() {
+	switch {
+	case len(changed) == 0 && keys.single():
+		err = p.addKey(r.Key, rev)
+	case len(changed) == 0 && r.CountOnly:
+		p.count, err = t.count(t.ctx, keys, rev)
+	case len(changed) == 0 && p.direction == ascending:
+		err = p.addFirst(keys, rev)
+	case !keys.single():
 		err = t.scan(t.ctx, keys, rev, func(key []byte, e *store.Event) error {
 			if changed[string(key)] {
 				return nil
 			}
 			return p.addFile(key, e)
 		})
-	} else if len(changed) == 0 {
-		err = p.addKey(r.Key, rev)
 	}
 	if err != nil {
 		return err
@@ -128,6 +133,27 @@ func (p *page) addKey(key []byte, rev int64) error {
 	}
 	p.count++
 	return p.offer(kv)
+}
+
+// addFirst adds the keys at rev until p is full, and only counts the others. p must be ascending.
+func (p *page) addFirst(keys keyRange, rev int64) error {
+	a := p.a
+	sc := scanner{keys: keys}
+	err := a.runScan(a.ctx, &sc, rev, func(key []byte, e *store.Event) error {
+		if p.cutoff != nil {
+			sc.keys.end = p.cutoff
+		}
+		return p.addFile(key, e)
+	})
+	if err != nil || p.cutoff == nil {
+		return err
+	}
+	p.count, err = a.count(a.ctx, keys, rev)
+	if err != nil {
+		return err
+	}
+	a.counts.add(keys, rev, p.count)
+	return nil
 }
 
 // addFile adds a key that a scan has found.

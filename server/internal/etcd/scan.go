@@ -10,7 +10,12 @@ import (
 // scan calls visit with each key of r at rev, until visit fails. It visits in path order,
 // which may differ from key order. key is valid only during the call. r must not be single.
 func (s *Server) scan(ctx context.Context, r keyRange, rev int64, visit func(key []byte, e *store.Event) error) error {
-	glob, err := store.CompileGlob(r.glob())
+	return s.runScan(ctx, &scanner{keys: r}, rev, visit)
+}
+
+// runScan is like scan for sc.keys. visit may lower their end, but can still get some keys beyond it.
+func (s *Server) runScan(ctx context.Context, sc *scanner, rev int64, visit func(key []byte, e *store.Event) error) error {
+	glob, err := store.CompileGlob(sc.keys.glob())
 	if err != nil {
 		return err
 	}
@@ -19,7 +24,9 @@ func (s *Server) scan(ctx context.Context, r keyRange, rev int64, visit func(key
 	}
 	defer s.scans.Release(1)
 
-	sc := scanner{keys: r, glob: glob, at: store.Scan{Rev: rev, Visits: scanStep}, more: true}
+	sc.glob = glob
+	sc.at = store.Scan{Rev: rev, Visits: scanStep}
+	sc.more = true
 	for sc.more {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -43,6 +50,10 @@ type scanner struct {
 	at   store.Scan
 	more bool
 
+	// If counting is set, keys that need no decoding are added to count instead of found.
+	counting bool
+	count    int64
+
 	found []foundKey // by the last step
 	buf   []byte     // has their keys
 }
@@ -59,6 +70,10 @@ func (sc *scanner) step(st *store.Store) (err *store.Error) {
 	sc.buf = sc.buf[:0]
 	gap := ""
 	sc.more, err = st.Find(sc.glob, &sc.at, func(e *store.Event) bool {
+		if sc.counting && sc.keys.hasPlain(e.Path()) {
+			sc.count++
+			return true
+		}
 		buf, ok := etcdfile.AppendKey(sc.buf, e.Path())
 		if !ok {
 			return true

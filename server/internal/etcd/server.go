@@ -99,6 +99,7 @@ type Server struct {
 
 	turns  *turns // only below level 3
 	scans  *semaphore.Weighted
+	counts recentCounts
 	timers timers
 
 	watchMu    sync.Mutex // guards watchUsage

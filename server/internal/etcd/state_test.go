@@ -242,3 +242,83 @@ func TestRanges(t *testing.T) {
 		}
 	}
 }
+
+// TestPagesCountAllKeys compares pages with a sorted list, among files that are no keys.
+func TestPagesCountAllKeys(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 1))
+	parts := []string{"/", "a", "b", "c", "d", "0", "1", "-", ".", "%", "=", "\x00", strings.Repeat("x", 233)}
+	randomKey := func() string {
+		key := string("///a"[r.IntN(4)])
+		for range r.IntN(7) {
+			key += parts[r.IntN(len(parts))]
+		}
+		return key
+	}
+	n := newSteppedNode(t, "4")
+	var all []string
+	for range 8 * scanStep {
+		all = append(all, randomKey())
+		n.put(all[len(all)-1], 0)
+	}
+	for _, name := range []string{"d/other", "d/.z=", "d/z=z=", "d/%61=", "d/é="} {
+		n.set(store.Write, etcdfile.KeyDir+name, "")
+	}
+	rev := n.Rev()
+	n.del("/c", "/d")
+	slices.Sort(all)
+	all = slices.Compact(all)
+	keysAt := map[int64][]string{
+		rev: all,
+		0:   slices.DeleteFunc(slices.Clone(all), func(key string) bool { return strings.HasPrefix(key, "/c") }),
+	}
+	for range 500 {
+		keys := keyRange{[]byte(randomKey()), []byte([]string{randomKey(), "0", "\x00"}[r.IntN(3)])}
+		req := &pb.RangeRequest{
+			Key: keys.key, RangeEnd: keys.end, Revision: rev * r.Int64N(2), Limit: 1 + r.Int64N(20),
+			SortOrder: pb.RangeRequest_SortOrder(r.IntN(3)), CountOnly: r.IntN(5) == 0,
+		}
+		want := slices.DeleteFunc(slices.Clone(keysAt[req.Revision]), func(key string) bool { return !keys.has([]byte(key)) })
+		if req.SortOrder == pb.RangeRequest_DESCEND {
+			slices.Reverse(want)
+		}
+		res, err := n.port.Range(t.Context(), req)
+		n.check(err)
+		var got []string
+		for _, kv := range res.Kvs {
+			got = append(got, string(kv.Key))
+		}
+		if int(res.Count) != len(want) || !req.CountOnly && !slices.Equal(got, want[:min(len(want), int(req.Limit))]) {
+			t.Fatalf("%v returns %q of %d keys, want %d", req, got, res.Count, len(want))
+		}
+	}
+}
+
+// TestPageAfterForget reads a page after the store has forgotten the keys of the previous one.
+func TestPageAfterForget(t *testing.T) {
+	n := newSteppedNode(t, "4")
+	for _, key := range []string{"/a/1", "/a/2", "/b/1", "/b/2", "/b/3", "/b/4", "/b/5"} {
+		n.put(key, 0)
+	}
+	req := &pb.RangeRequest{Key: []byte("/a/"), RangeEnd: []byte("/b0"), Revision: n.Rev(), Limit: 1}
+	_, err := n.port.Range(t.Context(), req)
+	n.check(err)
+	n.del("/a/", "/a0")
+	n.set(store.System, store.ForgetFile, "/etcd/a")
+	req.Key = []byte("/b/")
+	if res, err := n.port.Range(t.Context(), req); res.GetCount() != 5 {
+		t.Errorf("the page is %v, %v, want a count of 5", res, err)
+	}
+}
+
+func TestRecentCounts(t *testing.T) {
+	from := func(key string) keyRange { return keyRange{[]byte(key), []byte("y")} }
+	var c recentCounts
+	c.add(from("c"), 1, 20)
+	c.add(from("a"), 1, 30)
+	c.add(from(strings.Repeat("d", maxCountBytes)), 1, 10)
+	for key, want := range map[string]int64{"a": 0, "b": 30, "c": 30, "e": 20, "z": 0} {
+		if got, ok := c.before(from(key), 1); got.n != want || ok != (want > 0) {
+			t.Errorf("before %q: %d, %v, want %d", key, got.n, ok, want)
+		}
+	}
+}
