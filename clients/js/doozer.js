@@ -179,7 +179,7 @@ function checkPath(value) {
   return path
 }
 
-const encodePath = (path) => checkPath(path).split('/').map(encodeURIComponent).join('/')
+const encodePath = (path) => encodeURIComponent(checkPath(path)).replaceAll('%2F', '/')
 
 function fileRoute(path) {
   if (!checkString(path, 'path').startsWith('/')) throw badPath(path, 'it must begin with a slash')
@@ -360,6 +360,29 @@ function onAbort(signals, listener) {
       const listeners = abortListeners.get(signal)
       if (listeners?.delete(check) && listeners.size === 0) signal.removeEventListener('abort', dispatchAbort)
     }
+  }
+}
+
+class Aborter {
+  #aborted = false
+  #listeners = new Set()
+
+  get signal() {
+    const controller = new AbortController()
+    this.listen(() => controller.abort())
+    return controller.signal
+  }
+
+  listen(listener) {
+    if (this.#aborted) listener()
+    else this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  abort() {
+    this.#aborted = true
+    for (const listener of this.#listeners) listener()
+    this.#listeners.clear()
   }
 }
 
@@ -1117,20 +1140,55 @@ function fetchAdapter(fetch) {
     }
   }
   return {
-    async send(url, init) {
+    async send(url, { aborter: { signal }, ...init }) {
       // keepalive lets a page close its session while it unloads.
       const keepalive = init.method === 'DELETE'
       const response = await step(
-        fetch(url, { ...init, keepalive, cache: 'no-store', redirect: 'manual' }),
-        init.signal,
+        fetch(url, { ...init, signal, keepalive, cache: 'no-store', redirect: 'manual' }),
+        signal,
       )
       return {
         status: response.status,
         header: (name) => response.headers.get(name) ?? undefined,
-        chunks: chunksOf(response, init.signal),
+        chunks: () => chunksOf(response, signal),
+        async drain(onChunk) {
+          for await (const chunk of chunksOf(response, signal)) onChunk(chunk)
+        },
       }
     },
     close: noop,
+  }
+}
+
+const brokenResponse = (cause) => new RetryableError('the connection was closed during the response', { cause })
+
+class NodeResponse {
+  #message
+
+  constructor(message) {
+    this.#message = message
+    this.status = message.statusCode ?? 0
+  }
+
+  header = (name) => this.#message.headers[name]?.toString()
+
+  async *chunks() {
+    try {
+      yield* this.#message
+    } catch (cause) {
+      throw brokenResponse(cause)
+    }
+  }
+
+  drain(onChunk) {
+    const message = this.#message
+    return new Promise((resolve, reject) => {
+      const fail = (cause) => {
+        if (!message.readableEnded) reject(brokenResponse(cause))
+      }
+      message.on('data', onChunk).on('end', resolve).on('error', fail).on('close', fail)
+      if (message.destroyed) fail(message.errored)
+    })
   }
 }
 
@@ -1144,19 +1202,23 @@ function nodeAdapter(nodejs, paths) {
     return paths.key || paths.ca ? UNPROVEN : `the port has no TLS: use http://${new URL(url).host}`
   }
 
-  async function* chunksOf(response) {
-    try {
-      yield* response
-    } catch (cause) {
-      throw new RetryableError('the connection was closed during the response', { cause })
-    }
-  }
   return {
     key: secure,
-    send: (url, { body, signal, ...options }, onReceipt) =>
+    send: (url, { method, headers, body, aborter }, onReceipt) =>
       new Promise((resolve, reject) => {
         const agent = url.startsWith('https:') ? (secure ??= tlsAgent(nodejs, paths)) : plain
-        const request = http.request(url, { ...options, agent })
+        // Node.js would turn a URL into many more options, and copy them several times.
+        const { protocol, hostname, port, pathname, search } = new URL(url)
+        const host = hostname.startsWith('[') ? hostname.slice(1, -1) : hostname
+        const request = http.request({
+          protocol,
+          hostname: host,
+          port,
+          path: pathname + search,
+          method,
+          headers,
+          agent,
+        })
         if (body && body.length >= LARGE_BODY) request.setHeader('connection', 'keep-alive, doozer-receipts')
         request.on('continue', onReceipt)
         let connected = false
@@ -1164,16 +1226,10 @@ function nodeAdapter(nodejs, paths) {
           connected = request.reusedSocket
           if (!connected) socket.once(agent === plain ? 'connect' : 'secureConnect', () => (connected = true))
         })
-        request.on('response', (response) => {
-          resolve({
-            status: response.statusCode ?? 0,
-            header: (name) => response.headers[name]?.toString(),
-            chunks: chunksOf(response),
-          })
-        })
+        request.on('response', (message) => resolve(new NodeResponse(message)))
         const fail = (cause) => reject(new RetryableError(explain(cause, url), { rejected: !connected, cause }))
         request.on('error', fail)
-        const stopListening = onAbort([signal], () => request.destroy())
+        const stopListening = aborter.listen(() => request.destroy())
         request.on('close', stopListening)
         request.end(body)
       }),
@@ -1197,7 +1253,7 @@ function withToken(adapter, token) {
 
 class Attempt {
   #adapter
-  #controller = new AbortController()
+  #aborter = new Aborter()
   #generation
   lastHeard = now()
 
@@ -1209,9 +1265,10 @@ class Attempt {
 
   async send({ route, method = 'GET', query = {}, headers = {}, body }) {
     if (this.endpoint.unproven) await this.#checkToken()
-    const params = Object.entries(query).flatMap(([name, value]) => (value == null ? [] : [[name, `${value}`]]))
+    const given = Object.entries(query).filter(([, value]) => value != null)
+    const params = given.map(([name, value]) => [name, `${value}`])
     const url = this.endpoint.url + route + (params.length > 0 ? `?${new URLSearchParams(params)}` : '')
-    const init = { method, headers, body, signal: this.#controller.signal }
+    const init = { method, headers, body, aborter: this.#aborter }
     const response = await this.#adapter.send(url, init, () => (this.lastHeard = now()))
     this.lastHeard = now()
     if (response.status >= 200 && response.status <= 299) return response
@@ -1219,7 +1276,7 @@ class Attempt {
   }
 
   async #checkToken() {
-    const init = { method: 'GET', headers: {}, signal: this.#controller.signal }
+    const init = { method: 'GET', headers: {}, aborter: this.#aborter }
     let reason = UNPROVEN
     try {
       const response = await this.#adapter.send(`${this.endpoint.url}/v1/status`, init, noop)
@@ -1231,12 +1288,12 @@ class Attempt {
     throw new RetryableError(reason, { rejected: true })
   }
 
-  async readAll({ chunks }) {
+  async readAll(response) {
     const parts = []
-    for await (const chunk of chunks) {
+    await response.drain((chunk) => {
       this.lastHeard = now()
       parts.push(chunk)
-    }
+    })
     const bytes = new Uint8Array(parts.reduce((length, part) => length + part.length, 0))
     let offset = 0
     for (const part of parts) {
@@ -1246,8 +1303,8 @@ class Attempt {
     return bytes
   }
 
-  async *stream({ chunks }, signals, patience) {
-    const iterator = chunks[Symbol.asyncIterator]()
+  async *stream(response, signals, patience) {
+    const iterator = response.chunks()[Symbol.asyncIterator]()
     const stopListening = onAbort(signals, () => this.abort())
     try {
       for (;;) {
@@ -1269,7 +1326,7 @@ class Attempt {
   }
 
   abort() {
-    this.#controller.abort()
+    this.#aborter.abort()
   }
 }
 
@@ -1882,7 +1939,7 @@ export class Client {
 
   async #get(path, call) {
     try {
-      const { body, header } = await this.#transport.read({ ...call, route: fileRoute(path) })
+      const { body, header } = await this.#transport.read({ route: fileRoute(path), ...call })
       const rev = Number(header('etag')?.match(/^(?:W\/)?"(\d+)/)?.[1])
       if (!rev) throw new DoozerError(`${path}: the response has no rev in its ETag: check the address and proxy`)
       const created = Number(header('doozer-created') ?? 0)

@@ -4,9 +4,10 @@ import { checkToken } from './arguments.js'
 import { RetryableError } from './errors.js'
 import { tlsAgent } from './keys.js'
 import { noop } from './runtime.js'
-import { onAbort, waitFor } from './time.js'
+import { waitFor } from './time.js'
 
 /** @import * as api from '../doozer.js' */
+/** @import { Aborter } from './time.js' */
 
 // Sent bytes disappear into buffers, so only the node can see the progress of an upload. It confirms the parts of a large
 // body with receipts, which fetch can't receive.
@@ -17,8 +18,16 @@ export const UNPROVEN =
   'check the address, upgrade the node, or add a token of this cluster'
 
 /**
- * @typedef {{ method: string, headers: Record<string, string>, body?: Uint8Array<ArrayBuffer>, signal: AbortSignal }} Init
- * @typedef {{ status: number, header(name: string): string | undefined, chunks: AsyncIterable<Uint8Array> }} Incoming
+ * A response. Either `chunks` or `drain` reads its body.
+ * @typedef {object} Incoming
+ * @property {number} status
+ * @property {(name: string) => string | undefined} header
+ * @property {() => AsyncIterable<Uint8Array>} chunks reads at the pace of the caller
+ * @property {(onChunk: (chunk: Uint8Array) => void) => Promise<void>} drain reads without pauses, which is cheaper
+ */
+
+/**
+ * @typedef {{ method: string, headers: Record<string, string>, body?: Uint8Array<ArrayBuffer>, aborter: Aborter }} Init
  * @typedef {{ generation: number, renew(generation: number): boolean }} Key
  * @typedef {{ send(url: string, init: Init, onReceipt: () => void): Promise<Incoming>, close(): void, key?: Key }} Adapter
  *   sends one request, and reports failures of the network as a RetryableError
@@ -52,20 +61,61 @@ export function fetchAdapter(fetch) {
     }
   }
   return {
-    async send(url, init) {
+    async send(url, { aborter: { signal }, ...init }) {
       // keepalive lets a page close its session while it unloads.
       const keepalive = init.method === 'DELETE'
       const response = await step(
-        fetch(url, { ...init, keepalive, cache: 'no-store', redirect: 'manual' }),
-        init.signal,
+        fetch(url, { ...init, signal, keepalive, cache: 'no-store', redirect: 'manual' }),
+        signal,
       )
       return {
         status: response.status,
         header: (name) => response.headers.get(name) ?? undefined,
-        chunks: chunksOf(response, init.signal),
+        chunks: () => chunksOf(response, signal),
+        async drain(onChunk) {
+          for await (const chunk of chunksOf(response, signal)) onChunk(chunk)
+        },
       }
     },
     close: noop,
+  }
+}
+
+/** @param {unknown} [cause] */
+const brokenResponse = (cause) => new RetryableError('the connection was closed during the response', { cause })
+
+/** @implements {Incoming} */
+class NodeResponse {
+  #message
+
+  /** @param {import('node:http').IncomingMessage} message */
+  constructor(message) {
+    this.#message = message
+    this.status = message.statusCode ?? 0
+  }
+
+  /** @param {string} name */
+  header = (name) => this.#message.headers[name]?.toString()
+
+  async *chunks() {
+    try {
+      yield* this.#message
+    } catch (cause) {
+      throw brokenResponse(cause)
+    }
+  }
+
+  /** @type {Incoming['drain']} */
+  drain(onChunk) {
+    const message = this.#message
+    return new Promise((resolve, reject) => {
+      /** @param {unknown} [cause] */
+      const fail = (cause) => {
+        if (!message.readableEnded) reject(brokenResponse(cause))
+      }
+      message.on('data', onChunk).on('end', resolve).on('error', fail).on('close', fail)
+      if (message.destroyed) fail(message.errored)
+    })
   }
 }
 
@@ -88,20 +138,23 @@ export function nodeAdapter(nodejs, paths) {
     return paths.key || paths.ca ? UNPROVEN : `the port has no TLS: use http://${new URL(url).host}`
   }
 
-  /** @param {import('node:http').IncomingMessage} response */
-  async function* chunksOf(response) {
-    try {
-      yield* response
-    } catch (cause) {
-      throw new RetryableError('the connection was closed during the response', { cause })
-    }
-  }
   return {
     key: secure,
-    send: (url, { body, signal, ...options }, onReceipt) =>
+    send: (url, { method, headers, body, aborter }, onReceipt) =>
       new Promise((resolve, reject) => {
         const agent = url.startsWith('https:') ? (secure ??= tlsAgent(nodejs, paths)) : plain
-        const request = http.request(url, { ...options, agent })
+        // Node.js would turn a URL into many more options, and copy them several times.
+        const { protocol, hostname, port, pathname, search } = new URL(url)
+        const host = hostname.startsWith('[') ? hostname.slice(1, -1) : hostname
+        const request = http.request({
+          protocol,
+          hostname: host,
+          port,
+          path: pathname + search,
+          method,
+          headers,
+          agent,
+        })
         if (body && body.length >= LARGE_BODY) request.setHeader('connection', 'keep-alive, doozer-receipts')
         request.on('continue', onReceipt)
         let connected = false
@@ -109,17 +162,11 @@ export function nodeAdapter(nodejs, paths) {
           connected = request.reusedSocket
           if (!connected) socket.once(agent === plain ? 'connect' : 'secureConnect', () => (connected = true))
         })
-        request.on('response', (response) => {
-          resolve({
-            status: response.statusCode ?? 0,
-            header: (name) => response.headers[name]?.toString(),
-            chunks: chunksOf(response),
-          })
-        })
+        request.on('response', (message) => resolve(new NodeResponse(message)))
         /** @param {Error & { code?: string }} cause */
         const fail = (cause) => reject(new RetryableError(explain(cause, url), { rejected: !connected, cause }))
         request.on('error', fail)
-        const stopListening = onAbort([signal], () => request.destroy())
+        const stopListening = aborter.listen(() => request.destroy())
         request.on('close', stopListening)
         request.end(body)
       }),

@@ -149,7 +149,7 @@ export function checkPath(value) {
 }
 
 /** @param {string} path */
-const encodePath = (path) => checkPath(path).split('/').map(encodeURIComponent).join('/')
+const encodePath = (path) => encodeURIComponent(checkPath(path)).replaceAll('%2F', '/')
 
 /** @param {string} path */
 export function fileRoute(path) {

@@ -4,7 +4,7 @@ import { UNPROVEN } from './adapters.js'
 import { errorFromResponse, RetryableError } from './errors.js'
 import { decoder } from './file.js'
 import { noop } from './runtime.js'
-import { Deadline, now, onAbort, TIMED_OUT, waitFor } from './time.js'
+import { Aborter, Deadline, now, onAbort, TIMED_OUT, waitFor } from './time.js'
 
 /** @import { Adapter, Incoming } from './adapters.js' */
 /** @import { Endpoint } from './target.js' */
@@ -14,7 +14,7 @@ import { Deadline, now, onAbort, TIMED_OUT, waitFor } from './time.js'
 /** A request that is on its way. It ends with a complete response, with an error, or with `abort`. */
 export class Attempt {
   #adapter
-  #controller = new AbortController()
+  #aborter = new Aborter()
   #generation
   /** When the node has last sent something, or when the attempt began. */
   lastHeard = now()
@@ -36,9 +36,10 @@ export class Attempt {
    */
   async send({ route, method = 'GET', query = {}, headers = {}, body }) {
     if (this.endpoint.unproven) await this.#checkToken()
-    const params = Object.entries(query).flatMap(([name, value]) => (value == null ? [] : [[name, `${value}`]]))
+    const given = Object.entries(query).filter(([, value]) => value != null)
+    const params = given.map(([name, value]) => [name, `${value}`])
     const url = this.endpoint.url + route + (params.length > 0 ? `?${new URLSearchParams(params)}` : '')
-    const init = { method, headers, body, signal: this.#controller.signal }
+    const init = { method, headers, body, aborter: this.#aborter }
     const response = await this.#adapter.send(url, init, () => (this.lastHeard = now()))
     this.lastHeard = now()
     if (response.status >= 200 && response.status <= 299) return response
@@ -50,7 +51,7 @@ export class Attempt {
    * But it calls the caller by its address and port, and no identity has a colon.
    */
   async #checkToken() {
-    const init = { method: 'GET', headers: {}, signal: this.#controller.signal }
+    const init = { method: 'GET', headers: {}, aborter: this.#aborter }
     let reason = UNPROVEN
     try {
       const response = await this.#adapter.send(`${this.endpoint.url}/v1/status`, init, noop)
@@ -63,12 +64,13 @@ export class Attempt {
   }
 
   /** @param {Incoming} response */
-  async readAll({ chunks }) {
+  async readAll(response) {
+    /** @type {Uint8Array[]} */
     const parts = []
-    for await (const chunk of chunks) {
+    await response.drain((chunk) => {
       this.lastHeard = now()
       parts.push(chunk)
-    }
+    })
     const bytes = new Uint8Array(parts.reduce((length, part) => length + part.length, 0))
     let offset = 0
     for (const part of parts) {
@@ -84,8 +86,8 @@ export class Attempt {
    * @param {Signals} signals
    * @param {() => number} patience returns how long the node may be silent now
    */
-  async *stream({ chunks }, signals, patience) {
-    const iterator = chunks[Symbol.asyncIterator]()
+  async *stream(response, signals, patience) {
+    const iterator = response.chunks()[Symbol.asyncIterator]()
     const stopListening = onAbort(signals, () => this.abort())
     try {
       for (;;) {
@@ -108,7 +110,7 @@ export class Attempt {
   }
 
   abort() {
-    this.#controller.abort()
+    this.#aborter.abort()
   }
 }
 

@@ -117,7 +117,7 @@ export class Client {
    */
   async #get(path, call) {
     try {
-      const { body, header } = await this.#transport.read({ ...call, route: fileRoute(path) })
+      const { body, header } = await this.#transport.read({ route: fileRoute(path), ...call })
       const rev = Number(header('etag')?.match(/^(?:W\/)?"(\d+)/)?.[1])
       if (!rev) throw new DoozerError(`${path}: the response has no rev in its ETag: check the address and proxy`)
       const created = Number(header('doozer-created') ?? 0)

@@ -152,6 +152,35 @@ export function onAbort(signals, listener) {
   }
 }
 
+/** Like an AbortController, but creates its signal only on demand, because that is slow in Node.js. */
+export class Aborter {
+  #aborted = false
+  /** @type {Set<() => void>} */
+  #listeners = new Set()
+
+  get signal() {
+    const controller = new AbortController()
+    this.listen(() => controller.abort())
+    return controller.signal
+  }
+
+  /**
+   * Like `onAbort`.
+   * @param {() => void} listener
+   */
+  listen(listener) {
+    if (this.#aborted) listener()
+    else this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  abort() {
+    this.#aborted = true
+    for (const listener of this.#listeners) listener()
+    this.#listeners.clear()
+  }
+}
+
 export const TIMED_OUT = Symbol('timed out')
 
 /**
