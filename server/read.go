@@ -141,7 +141,7 @@ func (s *Server) newLister(who access.Caller, req *doozerpb.ListRequest) (*liste
 
 // findsNodes reports whether l, which may be nil, asks which nodes this one knows. Clients of all
 // versions do that on their Do stream before they report the status. So checkLocal must not
-// apply, or nobody could find out why a node has no data.
+// apply, or operators could not find out why a node has no data.
 func (l *lister) findsNodes() bool {
 	return l != nil && strings.HasPrefix(l.req.Glob, "/ctl/node/*/")
 }
