@@ -322,3 +322,19 @@ func TestRecentCounts(t *testing.T) {
 		}
 	}
 }
+
+// TestCountUsesEarlierPage falsifies the count of a page, to show that the next one relies on it.
+func TestCountUsesEarlierPage(t *testing.T) {
+	n := newSteppedNode(t, "4")
+	for _, key := range []string{"a", "b", "c", "d", "e", "f"} {
+		n.put(key, 0)
+	}
+	req := &pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("z"), Limit: 1}
+	_, err := n.port.Range(t.Context(), req)
+	n.check(err)
+	n.port.counts.ring[0].n = 100
+	req.Key = []byte("b")
+	if res, err := n.port.Range(t.Context(), req); res.GetCount() != 99 {
+		t.Errorf("the page is %v, %v, want a count of 99", res, err)
+	}
+}
