@@ -95,6 +95,7 @@ func wantsNoData(t *testing.T, c *doozertest.Cluster, n *doozertest.Node) {
 		"List":        errOf(must(api.List(ctx, &doozerpb.ListRequest{Dir: "/", Local: true})).Recv()),
 		"Log":         errOf(must(api.Log(ctx, &doozerpb.LogRequest{Glob: "/**", Local: true})).Recv()),
 		"Watch":       errOf(must(api.Watch(ctx, &doozerpb.WatchRequest{Glob: "/**", Snapshot: true, Local: true})).Recv()),
+		"Backup":      errOf(must(doozerpb.NewOperatorClient(conn).Backup(ctx, &doozerpb.BackupRequest{Local: true})).Recv()),
 		"client.Get":  errOf(db.Get(briefly(), "/etcd/last=", client.Local())),
 		"client.Walk": firstError(db.Walk(briefly(), "/etcd/**", client.Local())),
 	} {
