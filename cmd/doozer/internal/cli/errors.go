@@ -158,6 +158,8 @@ func (c *Env) remedy(err error) string {
 		return "; check that doozerd is running and that -a or DOOZER_URI has its address"
 	case errors.Is(err, client.ErrNoQuorum) && c.Writes:
 		return "; nothing was changed; see 'doozer status'"
+	case errors.Is(err, client.ErrNoQuorum) && c.verb != nil && c.verb.Flags().Changed("local"):
+		return "; see 'doozer status'"
 	case errors.Is(err, client.ErrNoQuorum):
 		return "; see 'doozer status', or read from one node with --local (get, stat, ls, find, log, rev, dump, backup)"
 	case errors.Is(err, client.ErrOverloaded):
