@@ -9,6 +9,8 @@
 // sockets and the page cache. It boots Debian's kernel in qemu, with one slow processor, so the
 // collector falls behind more easily. No control group of this machine changes.
 //
+// TestHoles checks the memory for a store whose values change from small to large.
+//
 // TestLimits checks the table of limits with one node that has the recommended 2 GiB.
 // For each row, and on each port where it applies, many callers at once send the most expensive
 // legal requests, and then requests just past the limit. Hundreds of watches follow all changes

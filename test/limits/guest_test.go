@@ -37,7 +37,6 @@ var guestSituations = []situation{
 	{"large readers", (*fullCluster).goReaders},
 	{"other readers", (*fullCluster).otherReaders},
 	{"large writers", func(f *fullCluster) { f.goWriters(10) }},
-	{"scattered writes", (*fullCluster).scatteredWrites},
 	{"backup", func(f *fullCluster) { f.check(f.db.Backup(f.ctx, io.Discard)) }},
 	{"snapshot", (*fullCluster).join},
 }
@@ -64,7 +63,8 @@ func TestGuest(t *testing.T) {
 	f.lengthenLog()
 	f.Kill()
 	f.check(os.Rename(f.DataDir(), filepath.Join(g.root, guestData)))
-	g.run(memory, "-test.v", "-test.timeout=30m", "-test.run=^TestGuest$", fmt.Sprint("-guest-files=", f.files), "-guest-only="+*guestOnly)
+	g.run(memory, "-test.v", "-test.timeout=30m", "-test.run=^TestGuest$",
+		fmt.Sprint("-guest-mib=", *guestMiB), fmt.Sprint("-guest-files=", f.files), "-guest-only="+*guestOnly)
 }
 
 // lengthenLog rewrites random files for most of the way from one checkpoint to the next. A node
@@ -113,35 +113,47 @@ func testInGuest(t *testing.T) {
 	}
 }
 
-// observe runs a situation, and logs what the control groups of both nodes have counted.
+// observe runs a situation, and checks the control groups of both nodes meanwhile.
 func observe(t *testing.T, situation string, run func()) {
-	began := time.Now()
-	for _, name := range []string{"b", "a"} {
-		before := groupCounts(t, name)
-		var peak, anonymous, sockets int64
-		stop := every(t, 250*time.Millisecond, func() {
-			now := groupCounts(t, name)
-			peak = max(peak, now["anon"]+now["kernel"]+now["sock"]-now["slab_reclaimable"])
-			anonymous = max(anonymous, now["anon"])
-			sockets = max(sockets, now["sock"])
-			if now["oom_kill"] > 0 {
-				// The callers would retry for minutes.
-				fmt.Printf("%s: the kernel has killed node %s, after a peak of %d MiB\n", situation, name, peak/mib)
-				os.Exit(1)
-			}
-		})
-		defer func() {
-			stop()
-			if peak == 0 {
-				return
-			}
-			after := groupCounts(t, name)
-			t.Logf("%s, node %s: %v; peak without caches %d MiB (anonymous %d, sockets %d); %d waits for mapped pages; %d MiB read",
-				situation, name, time.Since(began).Round(time.Second), peak/mib, anonymous/mib, sockets/mib,
-				after["pgmajfault"]-before["pgmajfault"], (after["rbytes"]-before["rbytes"])/mib)
-		}()
+	if t.Failed() {
+		return
 	}
+	defer watchGroup(t, situation, "b")()
+	defer watchGroup(t, situation, "a")()
 	run()
+}
+
+// codeMemory is the page cache that a node needs for its own code. With less, it mostly waits for
+// the disk, and only chance decides whether the kernel kills it.
+const codeMemory = 16 * mib
+
+// watchGroup samples the memory that the kernel can't reclaim from a node, until check is called.
+func watchGroup(t *testing.T, situation, name string) (check func()) {
+	began := time.Now()
+	before := groupCounts(t, name)
+	var now map[string]int64
+	var peak int64
+	sample := func() {
+		now = groupCounts(t, name)
+		peak = max(peak, now["anon"]+now["sock"]+now["kernel"]-now["slab_reclaimable"])
+		if now["oom_kill"] > 0 {
+			fmt.Printf("%s: node %s is out of memory, and the kernel has killed it\n", situation, name)
+			os.Exit(1) // the callers would retry for minutes
+		}
+	}
+	stop := every(t, 250*time.Millisecond, sample)
+	return func() {
+		stop()
+		sample()
+		if peak == 0 {
+			return
+		}
+		t.Logf("%s, node %s: %v; peak %d MiB; %d waits for mapped pages; %d MiB read", situation, name,
+			time.Since(began).Round(time.Second), peak/mib, now["pgmajfault"]-before["pgmajfault"], (now["rbytes"]-before["rbytes"])/mib)
+		if peak+codeMemory > *guestMiB*mib {
+			t.Errorf("%s: node %s is out of memory for its code", situation, name)
+		}
+	}
 }
 
 // groupCounts returns the counters of a node's control group.
@@ -160,12 +172,12 @@ func groupCounts(t *testing.T, node string) map[string]int64 {
 	return counts
 }
 
-// goReaders reads two values of 1 MiB from each of many programs.
+// goReaders reads four values of 1 MiB from each of many programs.
 func (f *fullCluster) goReaders() {
 	clients, closeAll := f.programs(many)
 	defer closeAll()
 	f.serves("Go clients", many, func(ctx context.Context, i int) (err error) {
-		for k := 0; k < 2 && err == nil; k++ {
+		for k := 0; k < 4 && err == nil; k++ {
 			_, err = clients[i].Get(ctx, largeFile(i+k))
 		}
 		return err
@@ -179,15 +191,6 @@ func (f *fullCluster) otherReaders() {
 	f.serves("pages", many, f.do(encode(&doozerpb.Request{TimeoutMs: uint32(patience.Milliseconds()), Op: &doozerpb.Request_List{List: page}})))
 	f.serves("HTTP", many, f.web("GET", "/v1/files"+largeFile(0), nil))
 	f.serves("etcd", many, retrying(f.rpc(rangeMethod, &pb.RangeRequest{Key: []byte("/0")})))
-}
-
-// scatteredWrites rewrites random files, and then large ones until a checkpoint has stored all that.
-func (f *fullCluster) scatteredWrites() {
-	f.rewriteRandom(rand.New(rand.NewPCG(2, 2)), 1500)
-	written := f.await("doozer_index_applied", 1)
-	for f.metric("doozer_index_checkpoint") < written {
-		f.set(largeFile(0), make([]byte, mib))
-	}
 }
 
 // join adds a node, which needs a snapshot.
