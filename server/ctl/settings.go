@@ -3,8 +3,10 @@ package ctl
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/doozer-store/doozer/internal/size"
 	"github.com/doozer-store/doozer/internal/usertext"
@@ -195,12 +197,36 @@ func storeLimit(st *store.Store) int64 {
 // chooseSize returns the limit for a store whose limit is now and whose size is used. It
 // lowers the limit to the default only as far as a fifth of the store stays free. So it
 // never makes a store full that has more files than a new store could have.
-func chooseSize(now, used, memory int64) int64 {
+//
+// A limit that remains above the default drops only if a voter was just resized. If it followed
+// each deletion, that could not be undone.
+func chooseSize(now, used, memory int64, resized bool) int64 {
+	size := defaultSize(memory)
 	withRoom := used + used/4
-	if now > 0 {
-		withRoom = min(withRoom, now)
+	switch {
+	case withRoom <= size:
+		return size
+	case now == 0, resized && withRoom < now:
+		return withRoom
 	}
-	return max(defaultSize(memory), withRoom)
+	return max(size, now)
+}
+
+// resizeTime is the time for which a change of a voter's memory is new. The leader chooses the
+// limit twice in that time.
+const resizeTime = time.Minute
+
+// justResized reports whether a voter with the given memory has just got that memory, or its vote.
+func justResized(st *store.Store, memory int64) bool {
+	return slices.ContainsFunc(Nodes(st), func(f *Node) bool {
+		role, noRole := st.Get(Path(f.ID, "role"), 0)
+		own, noMemory := st.Get(Path(f.ID, MemoryField), 0)
+		if noRole != nil || noMemory != nil || f.Role != Voter {
+			return false
+		}
+		age := time.Duration(st.Time() - max(role.Time, own.Time))
+		return age <= resizeTime && string(own.Value()) == strconv.FormatInt(memory, 10)
+	})
 }
 
 // SetSizes sets the settings in c for the size of the history and, if the level of the
@@ -215,7 +241,7 @@ func SetSizes(st *store.Store, c *store.Config) {
 		return
 	}
 	if memory > 0 {
-		c.Size = chooseSize(c.Size, st.Size(), memory)
+		c.Size = chooseSize(c.Size, st.Size(), memory, justResized(st, memory))
 	}
 	if c.History >= minSharedHistory {
 		c.Reserve = historyReserve

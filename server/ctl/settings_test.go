@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/doozer-store/doozer/store"
 )
@@ -33,7 +34,7 @@ func TestChooseSize(t *testing.T) {
 		{"an old cluster with too many files", 0, 4 * gib, 4 * gib, 5 * gib},
 		{"a store that fills up", 2 * gib, 2*gib - mib, 4*gib + 256*mib, 2 * gib},
 	} {
-		if got := chooseSize(row.now, row.used, row.memory); got != row.want {
+		if got := chooseSize(row.now, row.used, row.memory, true); got != row.want {
 			t.Errorf("%s: %d MiB, want %d", row.name, got/mib, row.want/mib)
 		}
 	}
@@ -102,20 +103,25 @@ func TestSmallerNode(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			st := store.NewAt(4)
+			now := time.Second
 			apply := func(c store.Command) {
-				if res, _ := st.Apply(st.Index()+1, 1, c.Append(nil)); res.Err != nil {
+				if res, _ := st.Apply(st.Index()+1, int64(now), c.Append(nil)); res.Err != nil {
 					t.Fatal(res.Err)
 				}
 			}
 			set := func(path, value string) {
 				apply(store.Command{Kind: store.System, Ops: []store.Op{{Path: path, Value: []byte(value)}}})
 			}
-			resize := func(memory int64) {
-				set(Path(1, MemoryField), fmt.Sprint(memory))
+			configure := func() {
 				c := st.Config()
 				c.History = 1
 				SetSizes(st, &c)
 				apply(store.Command{Kind: store.Configure, Config: &c})
+			}
+			resize := func(memory int64) {
+				now += time.Hour
+				set(Path(1, MemoryField), fmt.Sprint(memory))
+				configure()
 			}
 			set(levelFile, "4")
 			set(Path(1, "role"), Voter)
@@ -133,6 +139,17 @@ func TestSmallerNode(t *testing.T) {
 			}
 			if got := MemoryWarning(st); !strings.HasSuffix(got, row.warning) || row.warning == "" && got != "" {
 				t.Errorf("warning %q, want %q", got, row.warning)
+			}
+
+			now += time.Hour
+			set("/ctl/large/0", "")
+			set(Path(2, "role"), Voter)
+			set(Path(2, MemoryField), fmt.Sprint(4096*mib))
+			set(Path(3, "role"), Standby)
+			set(Path(3, MemoryField), fmt.Sprint(256*mib))
+			configure()
+			if got := storeLimit(st) / mib; got != row.want {
+				t.Errorf("a later deletion has changed the limit to %d MiB", got)
 			}
 		})
 	}
