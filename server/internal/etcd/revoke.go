@@ -33,7 +33,7 @@ func (s *Server) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb
 
 // leaseEnd returns the origin of the changes with which this node ends a lease.
 func (s *Server) leaseEnd(id int64, how string) origin {
-	return origin{author: s.author(), message: "etcd lease " + etcdfile.LeaseName(id) + " " + how}
+	return origin{author: s.author(), message: etcdfile.LeaseEnd + etcdfile.LeaseName(id) + " " + how}
 }
 
 // finishRevocation deletes the keys and the list of a lease that no longer exists. It does

@@ -13,6 +13,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/internal/livestate"
 )
 
@@ -25,7 +26,7 @@ const (
 	maxSearch    = 400_000
 	// maxValueBytes limits the paths and values that one step of a search reads to recognize the
 	// files of users. For earlier changes, the path alone decides.
-	maxValueBytes = 1 << 20
+	maxValueBytes = 64 << 10
 )
 
 // changeSeq yields changes like Client.Log.
@@ -51,6 +52,31 @@ type logScan struct {
 	sizes       []int64 // of the path and value of every change
 	lastOmitted int64   // rev of the newest omitted change, or 0
 	needsValues bool    // a change was omitted because its path looks like live state
+	// afterGap has the revs of kept changes that follow more than maxValueBytes of omitted ones.
+	afterGap map[int64]bool
+}
+
+// omitsAny reports whether an omitted change would be among the last limit ones.
+func (s *logScan) omitsAny(limit int) bool {
+	if limit > 0 && len(s.kept) == limit {
+		return s.lastOmitted >= s.kept[0].Rev
+	}
+	return s.lastOmitted > 0
+}
+
+// runs yields the kept changes, split at large gaps.
+func (s *logScan) runs(yield func([]client.Event) bool) {
+	first := 0
+	for i, ev := range s.kept {
+		isLast := i+1 == len(s.kept) || s.kept[i+1].Rev != ev.Rev && s.afterGap[s.kept[i+1].Rev]
+		if !isLast {
+			continue
+		}
+		if !yield(s.kept[first : i+1]) {
+			return
+		}
+		first = i + 1
+	}
 }
 
 // changes yields the kept changes, oldest first.
@@ -61,15 +87,15 @@ func (f *logFilter) changes(ctx context.Context, withValues bool) changeSeq {
 			yield(client.Event{}, err)
 			return
 		}
-		since := int64(1)
-		if f.limit > 0 && len(s.kept) == f.limit {
-			since = s.kept[0].Rev
-		}
-		if s.lastOmitted >= since {
+		if s.omitsAny(f.limit) {
 			f.omitted()
 		}
-		if withValues && len(s.kept) > 0 {
-			f.yieldWithValues(ctx, s.kept, yield)
+		if withValues {
+			for run := range s.runs {
+				if !f.yieldWithValues(ctx, run, yield) {
+					break
+				}
+			}
 			return
 		}
 		for _, ev := range s.kept {
@@ -80,22 +106,25 @@ func (f *logFilter) changes(ctx context.Context, withValues bool) changeSeq {
 	}
 }
 
-// yieldWithValues reads the kept changes again. There must be at least one.
-func (f *logFilter) yieldWithValues(ctx context.Context, kept []client.Event, yield func(client.Event, error) bool) {
+// yieldWithValues reads the kept changes again. There must be at least one. It reports whether
+// the caller should go on.
+func (f *logFilter) yieldWithValues(ctx context.Context, kept []client.Event, yield func(client.Event, error) bool) bool {
 	for ev, err := range f.read(ctx, client.From(kept[0].Rev), client.To(kept[len(kept)-1].Rev)) {
 		if err != nil {
 			yield(ev, err)
-			return
+			return false
 		}
 		if ev.Rev != kept[0].Rev || ev.Path != kept[0].Path {
 			continue
 		}
 		kept = kept[1:]
-		if !yield(ev, nil) || len(kept) == 0 {
-			return
+		more := yield(ev, nil)
+		if !more || len(kept) == 0 {
+			return more
 		}
 	}
 	yield(client.Event{}, fmt.Errorf("the history has just dropped rev %d; repeat the command", kept[0].Rev))
+	return false
 }
 
 // search reads ever more of the history, until it has enough changes. If that takes half of the
@@ -132,7 +161,7 @@ func (f *logFilter) search(ctx context.Context) (*logScan, error) {
 // step is like scan, but also checks the values of the newest changes.
 func (f *logFilter) step(ctx context.Context, n int) (*logScan, error) {
 	s, err := f.scan(ctx, n)
-	if err != nil || !s.needsValues {
+	if err != nil || !s.needsValues || !s.omitsAny(f.limit) {
 		return s, err
 	}
 	known := len(f.ordinary)
@@ -165,8 +194,9 @@ func (s *logScan) newestWithin(room int64) int {
 
 // scan filters the newest n changes, or all if n is 0.
 func (f *logFilter) scan(ctx context.Context, n int) (*logScan, error) {
-	s := &logScan{}
-	leased := map[string]bool{} // a deletion doesn't show whether its key had a lease
+	s := &logScan{afterGap: map[int64]bool{}}
+	var gap int64
+	leased := map[string]bool{} // a client's deletion doesn't show whether its key had a lease
 	for ev, err := range f.read(ctx, client.Last(n), client.NoValues()) {
 		if err != nil {
 			return nil, err
@@ -176,12 +206,16 @@ func (f *logFilter) scan(ctx context.Context, n int) (*logScan, error) {
 		delete(leased, ev.Path)
 		switch {
 		case strings.HasPrefix(ev.Path, "/ctl/") && !tree.IsSetting(ev.Path):
-		case ev.Del && hadLease:
+		case ev.Del && (hadLease || etcdfile.IsLeaseEnd(ev.Path, ev.Message)):
 		case !ev.Del && livestate.IsLeasedKey(ev.Path, ev.Message, ev.Rev):
 			leased[ev.Path] = true
 		case livestate.KindAt(ev.Path) != livestate.None && !f.ordinary[ev.Path]:
 			s.needsValues = true
 		default:
+			if gap > maxValueBytes {
+				s.afterGap[ev.Rev] = true
+			}
+			gap = 0
 			s.kept = append(s.kept, ev)
 			if f.limit > 0 && len(s.kept) > f.limit {
 				s.kept = s.kept[1:]
@@ -189,6 +223,7 @@ func (f *logFilter) scan(ctx context.Context, n int) (*logScan, error) {
 			continue
 		}
 		s.lastOmitted = ev.Rev
+		gap += s.sizes[len(s.sizes)-1]
 	}
 	return s, nil
 }

@@ -2,6 +2,7 @@ package files
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -34,7 +35,7 @@ func (l *endlessLog) read(ctx context.Context, opts ...client.LogOption) changeS
 }
 
 func TestLogSearchIsBounded(t *testing.T) {
-	job := client.File{Path: "/queue/q/ready/1", Value: []byte(`{"tries":0,"ttr_ms":1}`), Len: 100_000}
+	job := client.File{Path: "/queue/q/ready/1", Value: []byte(`{"tries":0,"ttr_ms":1}`), Len: 10_000}
 	for want, log := range map[string]*endlessLog{
 		"last 400020 changes": {noise: client.File{Path: "/ctl/node/a"}},
 		"last 1020 changes":   {noise: job, delay: time.Millisecond},
@@ -55,5 +56,57 @@ func TestLogSearchIsBounded(t *testing.T) {
 				t.Errorf("the search has read %d bytes of values", log.valueBytes)
 			}
 		})
+	}
+}
+
+// On a slow link, the values of omitted changes would take longer than the timeout.
+func TestLogReadsFewOmittedValues(t *testing.T) {
+	setting := client.File{Path: "/app/limit", Len: 1}
+	job := client.File{Path: "/queue/q/ready/1", Value: []byte(`{"tries":0,"ttr_ms":1}`), Len: 10_000}
+	history := slices.Concat([]client.File{setting}, slices.Repeat([]client.File{job}, 100), []client.File{setting, setting})
+	for limit, most := range map[int]int64{2: 2, 3: maxValueBytes} {
+		var valueBytes int64
+		read := func(_ context.Context, opts ...client.LogOption) changeSeq {
+			cfg := client.LogConfigOf(opts...)
+			return func(yield func(client.Event, error) bool) {
+				for i, file := range history {
+					file.Rev = int64(i + 1)
+					if file.Rev < cfg.From || cfg.Last > 0 && i < len(history)-cfg.Last {
+						continue
+					}
+					if !cfg.NoValues {
+						valueBytes += file.Len
+					}
+					if !yield(client.Event{File: file}, nil) {
+						return
+					}
+				}
+			}
+		}
+		f := &logFilter{read: read, limit: limit, omitted: func() {}}
+		got := 0
+		for ev, err := range f.changes(t.Context(), true) {
+			if err != nil || ev.Path != setting.Path {
+				t.Fatalf("a change of %s, error %v", ev.Path, err)
+			}
+			got++
+		}
+		if got != limit || valueBytes > most {
+			t.Errorf("%d changes after %d bytes of values, want %d after at most %d", got, valueBytes, limit, most)
+		}
+	}
+}
+
+func TestLogOmitsEndOfOldLease(t *testing.T) {
+	read := func(context.Context, ...client.LogOption) changeSeq {
+		return func(yield func(client.Event, error) bool) {
+			for _, path := range []string{"/etcd/a=", "/app/a"} {
+				yield(client.Event{File: client.File{Path: path, Message: "etcd lease 7 has expired"}, Del: true}, nil)
+			}
+		}
+	}
+	s, err := (&logFilter{read: read}).scan(t.Context(), 0)
+	if err != nil || len(s.kept) != 1 || s.kept[0].Path != "/app/a" {
+		t.Errorf("got %+v, %v, want only the deletion of /app/a", s, err)
 	}
 }
