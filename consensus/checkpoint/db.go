@@ -218,8 +218,8 @@ func (db *DB) Load(fn func(k, v []byte) error) error {
 }
 
 // prefetch reads the first size bytes of the file sequentially, until stop is
-// called. Load reads pages in the order of the records. Without prefetch, it would
-// wait for each page after a restart of the machine.
+// called. Load reads pages in the order of the records. In an old file, that order is random, so
+// its window alone would need many small reads after a restart of the machine.
 func (db *DB) prefetch(size int64) (stop func()) {
 	f, err := os.Open(db.path)
 	if err != nil {

@@ -47,7 +47,8 @@ const (
 )
 
 // runtimeShare returns the part of usable that is for the runtime. data is the limit of ulimit -d.
-// A sixteenth remains for what the heap grows during a collection.
+// A sixteenth remains for what the heap grows during a collection. Transparent huge pages need no
+// share: in test/limits, a guest has the same highest peak with and without them.
 func runtimeShare(usable, data int64) int64 {
 	share := min(usable-outsideRuntime, data-onlyReserved) - usable/16
 	return max(share, usable/2)

@@ -32,13 +32,15 @@ var (
 // guestData is the directory in which the guest finds the data of a full node.
 const guestData = "/full"
 
-// guestSituations has fewer calls than situations, because the guest is much slower.
+// guestSituations has fewer calls than situations, because the guest is much slower. The writers
+// come last, since they take the rest of the heap: see TestHoles. The node then collects garbage
+// all the time, and a snapshot would take this processor ten minutes.
 var guestSituations = []situation{
 	{"large readers", (*fullCluster).goReaders},
 	{"other readers", (*fullCluster).otherReaders},
-	{"large writers", func(f *fullCluster) { f.goWriters(10) }},
 	{"backup", func(f *fullCluster) { f.check(f.db.Backup(f.ctx, io.Discard)) }},
 	{"snapshot", (*fullCluster).join},
+	{"large writers", func(f *fullCluster) { f.goWriters(10) }},
 }
 
 // TestGuest checks that a kernel that enforces the limit of memory doesn't kill a full node. It
