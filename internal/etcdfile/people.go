@@ -102,10 +102,10 @@ func Credit(path, author, message string) (who, text string) {
 	return author, "etcd" + text
 }
 
-// LeaseEnd begins the message of the changes with which a node ends a lease.
+// LeaseEnd begins the message of each change that ends a lease.
 const LeaseEnd = "etcd lease "
 
-// IsLeaseEnd reports whether a deletion is that of a key whose lease has ended.
+// IsLeaseEnd reports whether a node has deleted a key because its lease expired or was revoked.
 func IsLeaseEnd(path, message string) bool {
 	return strings.HasPrefix(message, LeaseEnd) && Key(path) != nil
 }

@@ -186,7 +186,7 @@ func MemoryWarning(st *store.Store) string {
 	return ""
 }
 
-// storeLimit returns the limit in effect for the size of the whole store, or 0 if there is none.
+// storeLimit returns the limit in effect for the size of the whole store, or 0 if it is unlimited.
 func storeLimit(st *store.Store) int64 {
 	if usage := st.Usage(); len(usage) > 0 {
 		return usage[0].Limit

@@ -27,7 +27,7 @@ type batch struct {
 	encoded func() mem.BufferSlice
 	decoded func() []*doozerpb.Event
 	// pooled is the encoded form, if that must be freed with the grant. Each message has
-	// a reference of its own.
+	// its own reference.
 	pooled mem.BufferSlice
 }
 

@@ -32,15 +32,13 @@ var (
 // guestData is the directory in which the guest finds the data of a full node.
 const guestData = "/full"
 
-// guestSituations has fewer calls than situations, because the guest is much slower. The writers
-// come last, since they take the rest of the heap: see TestHoles. The node then collects garbage
-// all the time, and a snapshot would take this processor ten minutes.
+// guestSituations has fewer calls than situations, because the guest is much slower.
 var guestSituations = []situation{
 	{"large readers", (*fullCluster).goReaders},
 	{"other readers", (*fullCluster).otherReaders},
+	{"large writers", func(f *fullCluster) { f.goWriters(10) }},
 	{"backup", func(f *fullCluster) { f.check(f.db.Backup(f.ctx, io.Discard)) }},
 	{"snapshot", (*fullCluster).join},
-	{"large writers", func(f *fullCluster) { f.goWriters(10) }},
 }
 
 // TestGuest checks that a kernel that enforces the limit of memory doesn't kill a full node. It
@@ -65,7 +63,7 @@ func TestGuest(t *testing.T) {
 	f.lengthenLog()
 	f.Kill()
 	f.check(os.Rename(f.DataDir(), filepath.Join(g.root, guestData)))
-	g.run(memory, "-test.v", "-test.timeout=30m", "-test.run=^TestGuest$",
+	g.run(memory, "-test.v", "-test.timeout=1h", "-test.run=^TestGuest$",
 		fmt.Sprint("-guest-mib=", *guestMiB), fmt.Sprint("-guest-files=", f.files), "-guest-only="+*guestOnly)
 }
 
@@ -102,9 +100,7 @@ func testInGuest(t *testing.T) {
 	n.Move()
 	observe(t, "start", func() {
 		n.Start()
-		for code := 0; code != http.StatusOK && n.Running(); code, _ = n.Web("/readyz") {
-			time.Sleep(time.Second) // WaitReady would ask too often, and give up too soon
-		}
+		awaitReady(n)
 	})
 	f := &fullCluster{node: leaderOf(t, c), value: make([]byte, smallValue), files: *guestFiles}
 	only := regexp.MustCompile(*guestOnly)
@@ -112,6 +108,17 @@ func testInGuest(t *testing.T) {
 		if only.MatchString(s.name) {
 			observe(t, s.name, func() { s.run(f) })
 		}
+	}
+}
+
+// awaitReady waits until n is ready or has exited. WaitReady would ask too often, and give up too
+// soon: the guest needs two seconds for each MiB of a snapshot.
+func awaitReady(n *cluster.Node) {
+	for n.Running() {
+		if code, _ := n.Web("/readyz"); code == http.StatusOK {
+			return
+		}
+		time.Sleep(time.Second)
 	}
 }
 
@@ -197,6 +204,8 @@ func (f *fullCluster) otherReaders() {
 
 // join adds a node, which needs a snapshot.
 func (f *fullCluster) join() {
-	f.awaitLog(f.cluster.Join("b"), "snapshot installed")
+	n := f.cluster.Join("b")
+	awaitReady(n)
+	f.awaitLog(n, "snapshot installed")
 	f.cluster.WaitEqual(patience)
 }
