@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// bbolt tells the kernel that it reads at random. So if the file is not cached, as in a container
+// bbolt turns off read-ahead with MADV_RANDOM. So if the file is not cached, as in a container
 // with a full store, each 4 KiB is a wait for the disk. The kernel's own read-ahead is no remedy:
 // the pages of an old file are out of order, and some systems read 4 MiB around each of them.
 

@@ -107,7 +107,7 @@ func (f *logFilter) changes(ctx context.Context, withValues bool) changeSeq {
 }
 
 // yieldWithValues reads the kept changes again. There must be at least one. It reports whether
-// the caller should go on.
+// the caller should continue.
 func (f *logFilter) yieldWithValues(ctx context.Context, kept []client.Event, yield func(client.Event, error) bool) bool {
 	for ev, err := range f.read(ctx, client.From(kept[0].Rev), client.To(kept[len(kept)-1].Rev)) {
 		if err != nil {
