@@ -166,19 +166,19 @@ func MemoryWarning(st *store.Store) string {
 	least, most, name := voterMemory(st)
 	fits := historyBytes(least)
 	limit := storeLimit(st)
-	safe := defaultSize(least)
+	usual := defaultSize(least)
 	switch {
 	case least == 0:
 	case keptHistory(st) > fits:
 		return fmt.Sprintf("node %s has %s of memory, too little for the history of %s: give it more, or lower --history on all nodes",
 			name, store.SizeText(least), store.SizeText(keptHistory(st)))
-	case limit > safe+safe/16: // a machine reports a little less than its nominal memory
+	case limit > usual+usual/16: // a machine reports a little less than its nominal memory
 		remedy := "delete files"
 		if limit != st.Config().Size {
 			remedy = "lower the limit in " + store.LimitsFile
 		}
-		return fmt.Sprintf("node %s has %s of memory, enough for %s of files, but the store's limit is %s: give it more, or %s",
-			name, store.SizeText(least), store.SizeText(safe), store.SizeText(limit), remedy)
+		return fmt.Sprintf("node %s has %s of memory, too little for the store's limit of %s (the default would be %s): give it more, or %s",
+			name, store.SizeText(least), store.SizeText(limit), store.SizeText(usual), remedy)
 	case 2*fits < historyBytes(most):
 		return fmt.Sprintf("node %s has only %s of memory, which limits the history of all nodes to %s: give it more",
 			name, store.SizeText(least), store.SizeText(st.Config().HistoryBytes))

@@ -96,8 +96,8 @@ func TestSmallerNode(t *testing.T) {
 		warning string
 	}{
 		{"few files", 1, "", 64, ""},
-		{"many files", 60, "", 75, "enough for 64.0 MiB of files, but the store's limit is 75.0 MiB: give it more, or delete files"},
-		{"an administrator's limit", 1, "/ 1GiB", 1024, "limit is 1.0 GiB: give it more, or lower the limit in " + store.LimitsFile},
+		{"many files", 60, "", 75, "limit of 75.0 MiB (the default would be 64.0 MiB): give it more, or delete files"},
+		{"an administrator's limit", 1, "/ 1GiB", 1024, "limit of 1.0 GiB (the default would be 64.0 MiB): give it more, or lower the limit in " + store.LimitsFile},
 		{"a limit for the nominal memory", 1, "/ 66MiB", 66, ""},
 		{"a limit of a directory", 1, "/a 1GiB", 64, ""},
 	} {
