@@ -40,7 +40,7 @@ means that an operator accepted the loss.
 
 The files are evidence: read them first. Never replay commands into a job queue,
 since the workers' pops would remove the jobs that wait now. A replay is safe
-only for keys that nobody has written since; see docs/redis-operations.md.
+only for keys that have not changed since; see docs/redis-operations.md.
 
 Redis replicates an expiration like a client's deletion, so history can't tell
 the two apart. It lists them separately, and they have their own file.
