@@ -1,6 +1,7 @@
 package release
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,10 +18,10 @@ import (
 	"github.com/doozer-store/doozer/drill/cluster"
 )
 
-// pages lists the HTTP status of each page of a node and a Redis agent.
+// pages lists the routes of the HTTP API, and the status of each page of a node and a Redis agent.
 func pages(t *testing.T, c *cluster.Cluster) []string {
 	t.Helper()
-	var lines []string
+	lines := routes(t, c.Nodes()[0])
 	for _, path := range []string{
 		"/", "/metrics", "/livez", "/readyz", "/debug/pprof/", "/debug/pprof/cmdline", "/debug/pprof/symbol",
 		"/debug/pprof/profile?seconds=1", "/debug/pprof/trace?seconds=0.1", "/debug/pprof/heap", "/debug/pprof/goroutine?debug=2",
@@ -34,6 +35,40 @@ func pages(t *testing.T, c *cluster.Cluster) []string {
 				code := agent(node, method, path).Code
 				lines = append(lines, fmt.Sprintf("redis agent of a %s: %s %s %d",
 					map[string]string{"n1": "master", "n2": "replica"}[node], method, path, code))
+			}
+		}
+	}
+	return lines
+}
+
+// routes lists the routes of a node's HTTP API, and their parameters. A test of package httpapi
+// checks that openapi.json has exactly the routes that are served.
+func routes(t *testing.T, n *cluster.Node) []string {
+	t.Helper()
+	var doc struct {
+		Paths map[string]map[string]struct {
+			Parameters []struct {
+				Ref string `json:"$ref"`
+			}
+		}
+		Components struct {
+			Parameters map[string]struct{ Name, In string }
+		}
+	}
+	_, text := page(t, n, "/v1/openapi.json")
+	if err := json.Unmarshal([]byte(text), &doc); err != nil {
+		t.Fatalf("openapi.json: %v", err)
+	}
+	var lines []string
+	for path, methods := range doc.Paths {
+		for method, operation := range methods {
+			route := "doozerd " + strings.ToUpper(method) + " " + path
+			lines = append(lines, route)
+			for _, ref := range operation.Parameters {
+				p := doc.Components.Parameters[strings.TrimPrefix(ref.Ref, "#/components/parameters/")]
+				if p.In != "path" {
+					lines = append(lines, route+" "+p.In+" "+p.Name)
+				}
 			}
 		}
 	}
