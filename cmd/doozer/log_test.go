@@ -30,6 +30,15 @@ func takeLocks(t *testing.T, n *clitest.Node, count int) {
 	transact(t, n, dels...)
 }
 
+func TestBareLogRecognizesFileBeforeLargeValue(t *testing.T) {
+	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+		n.Write(t, "/redis/cache/master", "db1") // only its path looks like live state
+		n.Write(t, "/large", strings.Repeat("x", 100_000))
+		step := clitest.Step{Line: "log -n 2", Stdout: logLines("/redis/cache/master") + logLines("/large")}
+		step.On(t, n)
+	})
+}
+
 func TestBareLogOmitsLiveState(t *testing.T) {
 	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
 		const hint = `doozer: log: this omits live state[^\n]*: doozer log '/\*\*' -n 20\n`

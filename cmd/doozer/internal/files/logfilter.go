@@ -24,19 +24,20 @@ const (
 	firstSearch  = 1000
 	searchGrowth = 20
 	maxSearch    = 400_000
-	// maxValueBytes limits the paths and values that one step of a search reads to recognize the
-	// files of users. For earlier changes, the path alone decides.
+	// maxValueBytes limits the paths and values that one step of a search reads in a directory
+	// such as /redis, to recognize the files of users. For earlier changes, the path alone decides.
 	maxValueBytes = 64 << 10
 )
 
 // changeSeq yields changes like Client.Log.
 type changeSeq = iter.Seq2[client.Event, error]
 
-// logReader reads the log of one glob.
-type logReader func(context.Context, ...client.LogOption) changeSeq
+// logReader reads the log of a glob.
+type logReader func(ctx context.Context, glob string, opts ...client.LogOption) changeSeq
 
 // logFilter filters the log of one glob.
 type logFilter struct {
+	glob    string
 	read    logReader
 	limit   int // of the kept changes; 0 means no limit
 	warn    func(string)
@@ -49,9 +50,12 @@ type logFilter struct {
 // logScan is the result of reading the newest changes without their values.
 type logScan struct {
 	kept        []client.Event
-	sizes       []int64 // of the path and value of every change
-	lastOmitted int64   // rev of the newest omitted change, or 0
-	needsValues bool    // a change was omitted because its path looks like live state
+	total       int   // number of changes, kept or not
+	lastOmitted int64 // rev of the newest omitted change, or 0
+	// sizes has the size of the path and value of every change, by part. See logFilter.partOf.
+	sizes map[string][]int64
+	// needsValues has the parts in which a change was omitted because its path looks like live state.
+	needsValues map[string]bool
 	// afterGap has the revs of kept changes that follow more than maxValueBytes of omitted ones.
 	afterGap map[int64]bool
 }
@@ -109,7 +113,7 @@ func (f *logFilter) changes(ctx context.Context, withValues bool) changeSeq {
 // yieldWithValues reads the kept changes again. There must be at least one. It reports whether
 // the caller should continue.
 func (f *logFilter) yieldWithValues(ctx context.Context, kept []client.Event, yield func(client.Event, error) bool) bool {
-	for ev, err := range f.read(ctx, client.From(kept[0].Rev), client.To(kept[len(kept)-1].Rev)) {
+	for ev, err := range f.read(ctx, f.glob, client.From(kept[0].Rev), client.To(kept[len(kept)-1].Rev)) {
 		if err != nil {
 			yield(ev, err)
 			return false
@@ -142,9 +146,9 @@ func (f *logFilter) search(ctx context.Context) (*logScan, error) {
 	deadline = deadline.Add(-time.Until(deadline) / 2)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	for len(s.kept) < f.limit && len(s.sizes) == f.limit+extra {
+	for len(s.kept) < f.limit && s.total == f.limit+extra {
 		if extra >= maxSearch || !time.Now().Before(deadline) {
-			f.warn(fmt.Sprintf("looked only at the last %d changes; for earlier ones, name a path", len(s.sizes)))
+			f.warn(fmt.Sprintf("looked only at the last %d changes; for earlier ones, name a path", s.total))
 			break
 		}
 		wider, err := f.step(ctx, f.limit+extra*searchGrowth)
@@ -161,16 +165,19 @@ func (f *logFilter) search(ctx context.Context) (*logScan, error) {
 // step is like scan, but also checks the values of the newest changes.
 func (f *logFilter) step(ctx context.Context, n int) (*logScan, error) {
 	s, err := f.scan(ctx, n)
-	if err != nil || !s.needsValues || !s.omitsAny(f.limit) {
+	if err != nil || !s.omitsAny(f.limit) {
 		return s, err
 	}
 	known := len(f.ordinary)
-	for ev, err := range f.read(ctx, client.Last(s.newestWithin(maxValueBytes))) {
-		if err != nil {
-			return nil, err
-		}
-		if !ev.Del && livestate.KindOf(ev.Path, ev.Value) != livestate.KindAt(ev.Path) {
-			f.ordinary[ev.Path] = true
+	for part := range s.needsValues {
+		last := newestWithin(s.sizes[part], maxValueBytes)
+		for ev, err := range f.read(ctx, part, client.Last(last)) {
+			if err != nil {
+				return nil, err
+			}
+			if !ev.Del && livestate.KindOf(ev.Path, ev.Value) != livestate.KindAt(ev.Path) {
+				f.ordinary[ev.Path] = true
+			}
 		}
 	}
 	if len(f.ordinary) == known {
@@ -179,10 +186,20 @@ func (f *logFilter) step(ctx context.Context, n int) (*logScan, error) {
 	return f.scan(ctx, n)
 }
 
-// newestWithin returns how many of the newest changes fit into room bytes, but at least 1.
-func (s *logScan) newestWithin(room int64) int {
+// partOf returns the glob with which step reads the value of path. In a log of the whole store,
+// that is its top directory, so that values elsewhere don't count against maxValueBytes.
+func (f *logFilter) partOf(path string) string {
+	if f.glob != "/**" {
+		return f.glob
+	}
+	top, _, _ := strings.Cut(path[1:], "/")
+	return "/" + top + "/**"
+}
+
+// newestWithin returns how many of the last sizes fit into room bytes, but at least 1.
+func newestWithin(sizes []int64, room int64) int {
 	n := 0
-	for _, size := range slices.Backward(s.sizes) {
+	for _, size := range slices.Backward(sizes) {
 		room -= size
 		if room < 0 {
 			break
@@ -194,14 +211,17 @@ func (s *logScan) newestWithin(room int64) int {
 
 // scan filters the newest n changes, or all if n is 0.
 func (f *logFilter) scan(ctx context.Context, n int) (*logScan, error) {
-	s := &logScan{afterGap: map[int64]bool{}}
+	s := &logScan{sizes: map[string][]int64{}, needsValues: map[string]bool{}, afterGap: map[int64]bool{}}
 	var gap int64
 	leased := map[string]bool{} // a client's deletion doesn't show whether its key had a lease
-	for ev, err := range f.read(ctx, client.Last(n), client.NoValues()) {
+	for ev, err := range f.read(ctx, f.glob, client.Last(n), client.NoValues()) {
 		if err != nil {
 			return nil, err
 		}
-		s.sizes = append(s.sizes, int64(len(ev.Path))+ev.Len)
+		part := f.partOf(ev.Path)
+		size := int64(len(ev.Path)) + ev.Len
+		s.sizes[part] = append(s.sizes[part], size)
+		s.total++
 		hadLease := leased[ev.Path]
 		delete(leased, ev.Path)
 		switch {
@@ -210,7 +230,7 @@ func (f *logFilter) scan(ctx context.Context, n int) (*logScan, error) {
 		case !ev.Del && livestate.IsLeasedKey(ev.Path, ev.Message, ev.Rev):
 			leased[ev.Path] = true
 		case livestate.KindAt(ev.Path) != livestate.None && !f.ordinary[ev.Path]:
-			s.needsValues = true
+			s.needsValues[part] = true
 		default:
 			if gap > maxValueBytes {
 				s.afterGap[ev.Rev] = true
@@ -223,7 +243,7 @@ func (f *logFilter) scan(ctx context.Context, n int) (*logScan, error) {
 			continue
 		}
 		s.lastOmitted = ev.Rev
-		gap += s.sizes[len(s.sizes)-1]
+		gap += size
 	}
 	return s, nil
 }

@@ -18,7 +18,7 @@ type endlessLog struct {
 	valueBytes int64         // sent so far
 }
 
-func (l *endlessLog) read(ctx context.Context, opts ...client.LogOption) changeSeq {
+func (l *endlessLog) read(ctx context.Context, _ string, opts ...client.LogOption) changeSeq {
 	cfg := client.LogConfigOf(opts...)
 	return func(yield func(client.Event, error) bool) {
 		for range cfg.Last - 1 {
@@ -66,7 +66,7 @@ func TestLogReadsFewOmittedValues(t *testing.T) {
 	history := slices.Concat([]client.File{setting}, slices.Repeat([]client.File{job}, 100), []client.File{setting, setting})
 	for limit, most := range map[int]int64{2: 2, 3: maxValueBytes} {
 		var valueBytes int64
-		read := func(_ context.Context, opts ...client.LogOption) changeSeq {
+		read := func(_ context.Context, _ string, opts ...client.LogOption) changeSeq {
 			cfg := client.LogConfigOf(opts...)
 			return func(yield func(client.Event, error) bool) {
 				for i, file := range history {
@@ -98,7 +98,7 @@ func TestLogReadsFewOmittedValues(t *testing.T) {
 }
 
 func TestLogOmitsEndOfOldLease(t *testing.T) {
-	read := func(context.Context, ...client.LogOption) changeSeq {
+	read := func(context.Context, string, ...client.LogOption) changeSeq {
 		return func(yield func(client.Event, error) bool) {
 			for _, path := range []string{"/etcd/a=", "/app/a"} {
 				yield(client.Event{File: client.File{Path: path, Message: "etcd lease 7 has expired"}, Del: true}, nil)
