@@ -3,6 +3,7 @@ package agent
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -152,6 +153,35 @@ func TestMaintenanceDuringSwitch(t *testing.T) {
 	if files := plain.savedFiles(); len(files) != 0 {
 		t.Errorf("the replica has saved %q, want nothing", files)
 	}
+	if files := promoted.savedFiles(); len(files) != 1 {
+		t.Errorf("the promoted server has saved %q, want one copy", files)
+	}
+}
+
+// TestPromotionByHandWithoutAgent follows the manual's steps for a lost master. The promoted server
+// restarts before its agent has seen it, and returns after the others.
+func TestPromotionByHandWithoutAgent(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 3, nil, "appendonly yes")
+	m, v := g.awaitRecords(0)
+	plain, promoted := g.others(m)[0], g.others(m)[1]
+	plain.switchOff()
+	promoted.stop()
+	m.switchOff()
+
+	if err := os.Remove(filepath.Join(promoted.cfg.Dir, "redis.json")); err != nil {
+		t.Fatal(err)
+	}
+	promoted.redis.Master()
+	promoted.redis.Do("CONFIG", "SET", "min-replicas-to-write", 0)
+	promoted.redis.Do("SET", "own", "1")
+	promoted.shutDown()
+
+	m.switchOn()
+	plain.switchOn()
+	m, _ = g.awaitMaster(v.Epoch)
+	promoted.switchOn()
+	g.awaitReplicas(m)
 	if files := promoted.savedFiles(); len(files) != 1 {
 		t.Errorf("the promoted server has saved %q, want one copy", files)
 	}
