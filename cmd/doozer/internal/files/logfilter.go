@@ -24,6 +24,8 @@ const (
 	firstSearch  = 1000
 	searchGrowth = 20
 	maxSearch    = 400_000
+	// longLog is the number of changes from which a log without a limit is not held in memory.
+	longLog = 10_000
 	// maxValueBytes limits the paths and values that one step of a search reads in a directory
 	// such as /redis, to recognize the files of users. For earlier changes, the path alone decides.
 	maxValueBytes = 64 << 10
@@ -91,6 +93,10 @@ func (f *logFilter) changes(ctx context.Context, withValues bool) changeSeq {
 			yield(client.Event{}, err)
 			return
 		}
+		if f.limit == 0 && s.total == longLog {
+			f.stream(ctx, withValues, yield)
+			return
+		}
 		if s.omitsAny(f.limit) {
 			f.omitted()
 		}
@@ -106,6 +112,26 @@ func (f *logFilter) changes(ctx context.Context, withValues bool) changeSeq {
 			if !yield(ev, nil) {
 				return
 			}
+		}
+	}
+}
+
+// stream reads the whole log, and yields the kept changes as they arrive.
+func (f *logFilter) stream(ctx context.Context, withValues bool, yield func(client.Event, error) bool) {
+	var opts []client.LogOption
+	if !withValues {
+		opts = append(opts, client.NoValues())
+	}
+	leased := leasedKeys{}
+	for ev, err := range f.read(ctx, f.glob, opts...) {
+		switch {
+		case err != nil:
+			yield(ev, err)
+			return
+		case isNodesFile(ev.Path), leased.track(ev), f.looksLive(ev.Path):
+			f.omitted()
+		case !yield(ev, nil):
+			return
 		}
 	}
 }
@@ -134,7 +160,10 @@ func (f *logFilter) yieldWithValues(ctx context.Context, kept []client.Event, yi
 // search reads ever more of the history, until it has enough changes. If that takes half of the
 // remaining time, it returns what it has. ctx must have a deadline.
 func (f *logFilter) search(ctx context.Context) (*logScan, error) {
-	if f.limit == 0 || f.limit > maxSearch {
+	switch {
+	case f.limit == 0:
+		return f.step(ctx, longLog)
+	case f.limit > maxSearch:
 		return f.step(ctx, 0)
 	}
 	extra := firstSearch
@@ -213,7 +242,7 @@ func newestWithin(sizes []int64, room int64) int {
 func (f *logFilter) scan(ctx context.Context, n int) (*logScan, error) {
 	s := &logScan{sizes: map[string][]int64{}, needsValues: map[string]bool{}, afterGap: map[int64]bool{}}
 	var gap int64
-	leased := map[string]bool{} // a client's deletion doesn't show whether its key had a lease
+	leased := leasedKeys{}
 	for ev, err := range f.read(ctx, f.glob, client.Last(n), client.NoValues()) {
 		if err != nil {
 			return nil, err
@@ -222,14 +251,9 @@ func (f *logFilter) scan(ctx context.Context, n int) (*logScan, error) {
 		size := int64(len(ev.Path)) + ev.Len
 		s.sizes[part] = append(s.sizes[part], size)
 		s.total++
-		hadLease := leased[ev.Path]
-		delete(leased, ev.Path)
 		switch {
-		case strings.HasPrefix(ev.Path, "/ctl/") && !tree.IsSetting(ev.Path):
-		case ev.Del && (hadLease || etcdfile.IsLeaseEnd(ev.Path, ev.Message)):
-		case !ev.Del && livestate.IsLeasedKey(ev.Path, ev.Message, ev.Rev):
-			leased[ev.Path] = true
-		case livestate.KindAt(ev.Path) != livestate.None && !f.ordinary[ev.Path]:
+		case isNodesFile(ev.Path), leased.track(ev):
+		case f.looksLive(ev.Path):
 			s.needsValues[part] = true
 		default:
 			if gap > maxValueBytes {
@@ -246,4 +270,29 @@ func (f *logFilter) scan(ctx context.Context, n int) (*logScan, error) {
 		gap += size
 	}
 	return s, nil
+}
+
+func (f *logFilter) looksLive(path string) bool {
+	return livestate.KindAt(path) != livestate.None && !f.ordinary[path]
+}
+
+func isNodesFile(path string) bool {
+	return strings.HasPrefix(path, "/ctl/") && !tree.IsSetting(path)
+}
+
+// leasedKeys has the paths of the etcd keys with a lease. A client's deletion doesn't show
+// whether its key had one.
+type leasedKeys map[string]bool
+
+// track records a change, and reports whether it is one of a key with a lease.
+func (keys leasedKeys) track(ev client.Event) bool {
+	hadLease := keys[ev.Path]
+	delete(keys, ev.Path)
+	if ev.Del {
+		return hadLease || etcdfile.IsLeaseEnd(ev.Path, ev.Message)
+	}
+	if livestate.IsLeasedKey(ev.Path, ev.Message, ev.Rev) {
+		keys[ev.Path] = true
+	}
+	return keys[ev.Path]
 }

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -94,6 +95,34 @@ func TestLogReadsFewOmittedValues(t *testing.T) {
 		if got != limit || valueBytes > most {
 			t.Errorf("%d changes after %d bytes of values, want %d after at most %d", got, valueBytes, limit, most)
 		}
+	}
+}
+
+func TestLongLogIsStreamed(t *testing.T) {
+	const total = 4 * longLog
+	paths := []string{"/app/limit", "/ctl/node/a"}
+	sent := 0 // by the latest read
+	read := func(_ context.Context, _ string, opts ...client.LogOption) changeSeq {
+		return func(yield func(client.Event, error) bool) {
+			for i := range cmp.Or(client.LogConfigOf(opts...).Last, total) {
+				sent = i + 1
+				if !yield(client.Event{File: client.File{Path: paths[i%2]}}, nil) {
+					return
+				}
+			}
+		}
+	}
+	omitted := false
+	f := &logFilter{read: read, omitted: func() { omitted = true }}
+	got := 0
+	for ev, err := range f.changes(t.Context(), false) {
+		got++
+		if err != nil || ev.Path != paths[0] || sent > 2*got {
+			t.Fatalf("change %d is of %s, after %d were read; error %v", got, ev.Path, sent, err)
+		}
+	}
+	if got != total/2 || !omitted {
+		t.Errorf("got %d changes, omitted: %v; want %d, true", got, omitted, total/2)
 	}
 }
 
