@@ -103,7 +103,8 @@ func StreamText(err error) string {
 	case strings.Contains(text, "http2: frame too large"):
 		return "the server at this address is not a doozer node"
 	case noClients(err):
-		return "this port does not serve clients: use the node's client port, 8046 unless --listen sets another"
+		return "this port does not serve clients: use the node's client port, 8046 unless --listen sets another; " +
+			"if the node is still waiting to join, use another node"
 	}
 	return text
 }
