@@ -39,6 +39,19 @@ func TestBareLogRecognizesFileBeforeLargeValue(t *testing.T) {
 	})
 }
 
+func TestBareLogShowsDeletionOfOldFile(t *testing.T) {
+	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+		n.Write(t, "/redis/cache/master", "db1") // only its path looks like live state
+		takeLocks(t, n, 300)
+		n.Write(t, "/app/limit", "500")
+		transact(t, n, client.DelOp("/redis/cache/master"))
+		n.Write(t, "/sequence/ids", "7")
+		transact(t, n, client.DelOp("/sequence/ids"))
+		step := clitest.Step{Line: "log -n 1", Stdout: logLines("/redis/cache/master"), Stderr: ".*this omits.*"}
+		step.On(t, n)
+	})
+}
+
 func TestBareLogOmitsLiveState(t *testing.T) {
 	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
 		const hint = `doozer: log: this omits live state[^\n]*: doozer log '/\*\*' -n 20\n`
@@ -56,7 +69,7 @@ func TestBareLogOmitsLiveState(t *testing.T) {
 			{Line: "log -n 2 --local", Stdout: master + master, Stderr: "local read.*" + hint},
 			{Line: "log -n 4294967295", Stdout: ".*" + limit + master + master, Stderr: hint},
 			{Line: "log -n 3 --values", Stdout: limit + "    500\n" + master + "    db1\n" + master, Stderr: hint},
-			{Line: fmt.Sprint("log --from ", first), Stdout: limit + master + master, Stderr: hint},
+			{Line: fmt.Sprint("log --from ", first), Stdout: limit + logLines("/sequence/ids") + master + ".*"},
 			{Line: fmt.Sprint("log -n 1 --to ", first), Stdout: limit},
 			{Line: "-a app.key log", Stdout: limit, Stderr: ".*looking only at.*this omits.*"},
 			{Line: fmt.Sprint("log ", first+1), Stdout: logLines("/sequence/ids")},

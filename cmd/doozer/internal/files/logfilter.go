@@ -24,8 +24,6 @@ const (
 	firstSearch  = 1000
 	searchGrowth = 20
 	maxSearch    = 400_000
-	// longLog is the number of changes from which a log without a limit is not held in memory.
-	longLog = 10_000
 	// maxValueBytes limits the paths and values that one step of a search reads in a directory
 	// such as /redis, to recognize the files of users. For earlier changes, the path alone decides.
 	maxValueBytes = 64 << 10
@@ -41,7 +39,7 @@ type logReader func(ctx context.Context, glob string, opts ...client.LogOption) 
 type logFilter struct {
 	glob    string
 	read    logReader
-	limit   int // of the kept changes; 0 means no limit
+	limit   int // of the kept changes
 	warn    func(string)
 	omitted func() // is called if the result differs from the unfiltered log
 
@@ -64,7 +62,7 @@ type logScan struct {
 
 // omitsAny reports whether an omitted change would be among the last limit ones.
 func (s *logScan) omitsAny(limit int) bool {
-	if limit > 0 && len(s.kept) == limit {
+	if len(s.kept) == limit {
 		return s.lastOmitted >= s.kept[0].Rev
 	}
 	return s.lastOmitted > 0
@@ -93,10 +91,6 @@ func (f *logFilter) changes(ctx context.Context, withValues bool) changeSeq {
 			yield(client.Event{}, err)
 			return
 		}
-		if f.limit == 0 && s.total == longLog {
-			f.stream(ctx, withValues, yield)
-			return
-		}
 		if s.omitsAny(f.limit) {
 			f.omitted()
 		}
@@ -112,26 +106,6 @@ func (f *logFilter) changes(ctx context.Context, withValues bool) changeSeq {
 			if !yield(ev, nil) {
 				return
 			}
-		}
-	}
-}
-
-// stream reads the whole log, and yields the kept changes as they arrive.
-func (f *logFilter) stream(ctx context.Context, withValues bool, yield func(client.Event, error) bool) {
-	var opts []client.LogOption
-	if !withValues {
-		opts = append(opts, client.NoValues())
-	}
-	leased := leasedKeys{}
-	for ev, err := range f.read(ctx, f.glob, opts...) {
-		switch {
-		case err != nil:
-			yield(ev, err)
-			return
-		case isNodesFile(ev.Path), leased.track(ev), f.looksLive(ev.Path):
-			f.omitted()
-		case !yield(ev, nil):
-			return
 		}
 	}
 }
@@ -160,10 +134,7 @@ func (f *logFilter) yieldWithValues(ctx context.Context, kept []client.Event, yi
 // search reads ever more of the history, until it has enough changes. If that takes half of the
 // remaining time, it returns what it has. ctx must have a deadline.
 func (f *logFilter) search(ctx context.Context) (*logScan, error) {
-	switch {
-	case f.limit == 0:
-		return f.step(ctx, longLog)
-	case f.limit > maxSearch:
+	if f.limit > maxSearch {
 		return f.step(ctx, 0)
 	}
 	extra := firstSearch
@@ -243,6 +214,7 @@ func (f *logFilter) scan(ctx context.Context, n int) (*logScan, error) {
 	s := &logScan{sizes: map[string][]int64{}, needsValues: map[string]bool{}, afterGap: map[int64]bool{}}
 	var gap int64
 	leased := leasedKeys{}
+	written := writtenPaths{}
 	for ev, err := range f.read(ctx, f.glob, client.Last(n), client.NoValues()) {
 		if err != nil {
 			return nil, err
@@ -251,9 +223,10 @@ func (f *logFilter) scan(ctx context.Context, n int) (*logScan, error) {
 		size := int64(len(ev.Path)) + ev.Len
 		s.sizes[part] = append(s.sizes[part], size)
 		s.total++
+		unknown := written.track(ev)
 		switch {
 		case isNodesFile(ev.Path), leased.track(ev):
-		case f.looksLive(ev.Path):
+		case f.looksLive(ev.Path) && !unknown:
 			s.needsValues[part] = true
 		default:
 			if gap > maxValueBytes {
@@ -261,7 +234,7 @@ func (f *logFilter) scan(ctx context.Context, n int) (*logScan, error) {
 			}
 			gap = 0
 			s.kept = append(s.kept, ev)
-			if f.limit > 0 && len(s.kept) > f.limit {
+			if len(s.kept) > f.limit {
 				s.kept = s.kept[1:]
 			}
 			continue
@@ -295,4 +268,20 @@ func (keys leasedKeys) track(ev client.Event) bool {
 		keys[ev.Path] = true
 	}
 	return keys[ev.Path]
+}
+
+// writtenPaths has the files whose write a scan has seen. It tracks only the kinds of live state
+// with plain paths, such as /redis/cache/master, which a user may choose too.
+type writtenPaths map[string]bool
+
+// track records a change, and reports whether it deletes such a file with an unknown value.
+func (paths writtenPaths) track(ev client.Event) bool {
+	switch livestate.KindAt(ev.Path) {
+	case livestate.Runs, livestate.Sequences, livestate.RedisFailover:
+		if ev.Del {
+			return !paths[ev.Path]
+		}
+		paths[ev.Path] = true
+	}
+	return false
 }

@@ -1,7 +1,6 @@
 package files
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -98,34 +97,6 @@ func TestLogReadsFewOmittedValues(t *testing.T) {
 	}
 }
 
-func TestLongLogIsStreamed(t *testing.T) {
-	const total = 4 * longLog
-	paths := []string{"/app/limit", "/ctl/node/a"}
-	sent := 0 // by the latest read
-	read := func(_ context.Context, _ string, opts ...client.LogOption) changeSeq {
-		return func(yield func(client.Event, error) bool) {
-			for i := range cmp.Or(client.LogConfigOf(opts...).Last, total) {
-				sent = i + 1
-				if !yield(client.Event{File: client.File{Path: paths[i%2]}}, nil) {
-					return
-				}
-			}
-		}
-	}
-	omitted := false
-	f := &logFilter{read: read, omitted: func() { omitted = true }}
-	got := 0
-	for ev, err := range f.changes(t.Context(), false) {
-		got++
-		if err != nil || ev.Path != paths[0] || sent > 2*got {
-			t.Fatalf("change %d is of %s, after %d were read; error %v", got, ev.Path, sent, err)
-		}
-	}
-	if got != total/2 || !omitted {
-		t.Errorf("got %d changes, omitted: %v; want %d, true", got, omitted, total/2)
-	}
-}
-
 func TestLogOmitsEndOfOldLease(t *testing.T) {
 	read := func(context.Context, string, ...client.LogOption) changeSeq {
 		return func(yield func(client.Event, error) bool) {
@@ -134,7 +105,7 @@ func TestLogOmitsEndOfOldLease(t *testing.T) {
 			}
 		}
 	}
-	s, err := (&logFilter{read: read}).scan(t.Context(), 0)
+	s, err := (&logFilter{read: read, limit: latestChanges}).scan(t.Context(), 0)
 	if err != nil || len(s.kept) != 1 || s.kept[0].Path != "/app/a" {
 		t.Errorf("got %+v, %v, want only the deletion of /app/a", s, err)
 	}

@@ -21,7 +21,8 @@ func (c *command) logLatest(ctx context.Context, flags *logFlags) error {
 	if flags.limit == 0 && !flags.from.Given() {
 		flags.limit = latestChanges
 	}
-	flags.filtered = c.Format != cli.FormatJSON
+	// The filter holds its result in memory, and reads few values. That doesn't suit a whole period.
+	flags.filtered = c.Format != cli.FormatJSON && !flags.from.Given()
 	return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
 		err := c.logStore(ctx, db, flags)
 		if flags.omittedIn != "" {
