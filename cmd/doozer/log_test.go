@@ -54,7 +54,7 @@ func TestBareLogShowsDeletionOfOldFile(t *testing.T) {
 
 func TestBareLogOmitsLiveState(t *testing.T) {
 	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
-		const hint = `doozer: log: this omits live state[^\n]*: doozer log '/\*\*' -n 20\n`
+		const hint = `doozer: log: this omits live state[^\n]*: doozer log '/\*\*' -n \d+\n`
 		stderrOf(t, n, "access add app --write '/app/**' --read '/lock/**' --out app.key")
 		first := n.Write(t, "/app/limit", "500")
 		n.Write(t, "/sequence/ids", "7")
@@ -78,7 +78,22 @@ func TestBareLogOmitsLiveState(t *testing.T) {
 		} {
 			step.On(t, n)
 		}
-		_, advice, _ := strings.Cut(stderrOf(t, n, "-a app.key log"), "name a path: doozer ")
-		clitest.Step{Line: "-a app.key " + strings.TrimSpace(advice), Stdout: ".* /(lock|session)/.*"}.On(t, n)
+	})
+}
+
+func TestBareLogSaysHowToSeeAll(t *testing.T) {
+	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+		stderrOf(t, n, "access add app --read '/lock/**' --read '/sequence/**' --out app.key")
+		takeLocks(t, n, 2)
+		last := n.Write(t, "/sequence/ids", "7")
+		n.Write(t, "/sequence/later", "1")
+		warning := stderrOf(t, n, fmt.Sprint("-a app.key log -n 1 --to ", last))
+		_, advice, _ := strings.Cut(strings.TrimSpace(warning), "name a path: doozer ")
+		locks, sequences, ok := strings.Cut(advice, "; doozer ")
+		if !ok {
+			t.Fatalf("the warning is %q, want a command for each directory", warning)
+		}
+		clitest.Step{Line: "-a app.key " + locks, Stdout: logLines(`/lock/\S+`)}.On(t, n)
+		clitest.Step{Line: "-a app.key " + sequences, Stdout: logLines("/sequence/ids")}.On(t, n)
 	})
 }

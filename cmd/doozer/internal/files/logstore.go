@@ -25,12 +25,25 @@ func (c *command) logLatest(ctx context.Context, flags *logFlags) error {
 	flags.filtered = c.Format != cli.FormatJSON && !flags.from.Given()
 	return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
 		err := c.logStore(ctx, db, flags)
-		if flags.omittedIn != "" {
-			c.Warn(fmt.Sprintf("this omits live state, such as locks, and the nodes' own files; "+
-				"to see all, name a path: doozer log %s -n %d", cli.ShellQuote(flags.omittedIn), latestChanges))
+		if flags.omittedIn != nil {
+			c.Warn("this omits live state, such as locks, and the nodes' own files; " +
+				"to see all, name a path: " + flags.unfilteredCommands())
 		}
 		return err
 	})
+}
+
+// unfilteredCommands returns the commands that print the omitted changes too.
+func (f *logFlags) unfilteredCommands() string {
+	var lines []string
+	for _, glob := range f.omittedIn {
+		line := fmt.Sprintf("doozer log %s -n %d", cli.ShellQuote(glob), f.limit)
+		if f.to.Given() {
+			line += " --to " + cli.ShellQuote(f.to.String())
+		}
+		lines = append(lines, line)
+	}
+	return strings.Join(lines, "; ")
 }
 
 // logRevs prints the changes of consecutive revs.
