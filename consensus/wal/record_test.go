@@ -43,6 +43,18 @@ func TestEntryReadsBackAsItWasWritten(t *testing.T) {
 	}
 }
 
+// TestRaftHasNoOtherFields fails if raft gains a field, which the log would drop.
+func TestRaftHasNoOtherFields(t *testing.T) {
+	for m, want := range map[proto.Message]int{
+		&raftpb.Entry{}:     4, // term, index, type and data
+		&raftpb.HardState{}: 3, // term, vote and commit
+	} {
+		if got := m.ProtoReflect().Descriptor().Fields().Len(); got != want {
+			t.Errorf("%T has %d fields, but the log stores %d", m, got, want)
+		}
+	}
+}
+
 func TestMalformedRecordsAreRefused(t *testing.T) {
 	uints := func(v ...uint64) []byte { return appendUints(nil, recordBase, v...)[2:] }
 	for name, body := range map[string][]byte{
