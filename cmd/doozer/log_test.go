@@ -54,7 +54,7 @@ func TestBareLogShowsDeletionOfOldFile(t *testing.T) {
 
 func TestBareLogOmitsLiveState(t *testing.T) {
 	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
-		const hint = `doozer: log: this omits live state[^\n]*: doozer log '/\*\*' -n \d+\n`
+		const hint = `doozer: log: this omits live state[^\n]*: doozer -a \S+ log '/\*\*' -n \d+`
 		stderrOf(t, n, "access add app --write '/app/**' --read '/lock/**' --out app.key")
 		first := n.Write(t, "/app/limit", "500")
 		n.Write(t, "/sequence/ids", "7")
@@ -65,10 +65,10 @@ func TestBareLogOmitsLiveState(t *testing.T) {
 		limit := logLines("/app/limit")
 		master := logLines("/redis/cache/master")
 		for _, step := range []clitest.Step{
-			{Line: "log", Stdout: "(" + logLines("/padding") + ")*" + logLines("/ctl/access/app") + limit + master + master, Stderr: hint},
-			{Line: "log -n 2 --local", Stdout: master + master, Stderr: "local read.*" + hint},
-			{Line: "log -n 4294967295", Stdout: ".*" + limit + master + master, Stderr: hint},
-			{Line: "log -n 3 --values", Stdout: limit + "    500\n" + master + "    db1\n" + master, Stderr: hint},
+			{Line: "log", Stdout: "(" + logLines("/padding") + ")*" + logLines("/ctl/access/app") + limit + master + master, Stderr: hint + "\n"},
+			{Line: "log -n 2 --local", Stdout: master + master, Stderr: "local read.*" + hint + " --local\n"},
+			{Line: "log -n 4294967295", Stdout: ".*" + limit + master + master, Stderr: hint + "\n"},
+			{Line: "log -n 3 --values", Stdout: limit + "    500\n" + master + "    db1\n" + master, Stderr: hint + " --values\n"},
 			{Line: fmt.Sprint("log --from ", first), Stdout: limit + logLines("/sequence/ids") + master + ".*"},
 			{Line: fmt.Sprint("log -n 1 --to ", first), Stdout: limit},
 			{Line: "-a app.key log", Stdout: limit, Stderr: ".*looking only at.*this omits.*"},
@@ -90,10 +90,10 @@ func TestBareLogSaysHowToSeeAll(t *testing.T) {
 		warning := stderrOf(t, n, fmt.Sprint("-a app.key log -n 1 --to ", last))
 		_, advice, _ := strings.Cut(strings.TrimSpace(warning), "name a path: doozer ")
 		locks, sequences, ok := strings.Cut(advice, "; doozer ")
-		if !ok {
-			t.Fatalf("the warning is %q, want a command for each directory", warning)
+		if !ok || !strings.HasPrefix(locks, "-a 'app.key' ") {
+			t.Fatalf("the warning is %q, want a command with the key for each directory", warning)
 		}
-		clitest.Step{Line: "-a app.key " + locks, Stdout: logLines(`/lock/\S+`)}.On(t, n)
-		clitest.Step{Line: "-a app.key " + sequences, Stdout: logLines("/sequence/ids")}.On(t, n)
+		clitest.Step{Line: locks, Stdout: logLines(`/lock/\S+`)}.On(t, n)
+		clitest.Step{Line: sequences, Stdout: logLines("/sequence/ids")}.On(t, n)
 	})
 }

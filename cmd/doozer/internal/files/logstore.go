@@ -27,21 +27,28 @@ func (c *command) logLatest(ctx context.Context, flags *logFlags) error {
 		err := c.logStore(ctx, db, flags)
 		if flags.omittedIn != nil {
 			c.Warn("this omits live state, such as locks, and the nodes' own files; " +
-				"to see all, name a path: " + flags.unfilteredCommands())
+				"to see all, name a path: " + c.unfilteredLogs(flags))
 		}
 		return err
 	})
 }
 
-// unfilteredCommands returns the commands that print the omitted changes too.
-func (f *logFlags) unfilteredCommands() string {
+// unfilteredLogs returns the commands that print the omitted changes too.
+func (c *command) unfilteredLogs(flags *logFlags) string {
+	var options string
+	if flags.to.Given() {
+		options += " --to " + cli.ShellQuote(flags.to.String())
+	}
+	if flags.values {
+		options += " --values"
+	}
+	if flags.read.Local {
+		options += " --local"
+	}
 	var lines []string
-	for _, glob := range f.omittedIn {
-		line := fmt.Sprintf("doozer log %s -n %d", cli.ShellQuote(glob), f.limit)
-		if f.to.Given() {
-			line += " --to " + cli.ShellQuote(f.to.String())
-		}
-		lines = append(lines, line)
+	for _, glob := range flags.omittedIn {
+		line := fmt.Sprintf("%s log %s -n %d", c.Invocation(), cli.ShellQuote(glob), flags.limit)
+		lines = append(lines, line+options)
 	}
 	return strings.Join(lines, "; ")
 }
