@@ -1,0 +1,36 @@
+package main
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	doozerpb "github.com/doozer-store/doozer/proto"
+)
+
+func TestRegistryLsReadsEachServiceOnce(t *testing.T) {
+	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+		n.Write(t, "/service/db/a", `{"v":1,"addr":"h:5432"}`)
+		n.Write(t, "/service/web/a", `{"v":1,"addr":"h:80"}`)
+		n.Write(t, "/service/web/b", `{"v":1,"addr":"h:81 backup"}`)
+		n.Write(t, "/service/web/notes", "not an instance")
+		var reads atomic.Int32
+		n.Intercept(func(message any) {
+			if req, ok := message.(*doozerpb.Request); ok {
+				message = req.GetList()
+			}
+			if req, ok := message.(interface{ GetGlob() string }); ok && strings.HasPrefix(req.GetGlob(), "/service/") {
+				reads.Add(1)
+			}
+		})
+		clitest.Step{
+			Line:   "registry ls",
+			Stdout: `SERVICE [^\n]*\ndb +h:5432 [^\n]*\nweb +h:80 [^\n]*\n`,
+			Stderr: `[^\n]*readers skip /service/web/b, because the address "h:81 backup" [^\n]*\n`,
+		}.On(t, n)
+		if got := reads.Load(); got != 2 {
+			t.Errorf("got %d reads of two services, want 2", got)
+		}
+	})
+}
