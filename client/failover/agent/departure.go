@@ -52,9 +52,14 @@ func (a *Agent) leave(ctx context.Context, s *failover.Situation) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, signOffLimit)
 	defer cancel()
-	_, err := a.cfg.Store.Txn(ctx, client.Txn{
-		If: []client.Cond{client.Unchanged(a.paths.Register(), s.View.Epoch)},
-		Do: []client.Op{client.DelOp(session.PathOf(s.Session))},
+	// A narrow key may delete its session only with a condition on that file.
+	f, err := a.cfg.Store.Get(ctx, session.PathOf(s.Session))
+	if err != nil {
+		return true
+	}
+	_, err = a.cfg.Store.Txn(ctx, client.Txn{
+		If: []client.Cond{client.Unchanged(a.paths.Register(), s.View.Epoch), client.Unchanged(f.Path, f.Rev)},
+		Do: []client.Op{client.DelOp(f.Path)},
 	})
 	return !errors.Is(err, client.ErrRevMismatch)
 }

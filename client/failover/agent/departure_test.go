@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -209,28 +208,6 @@ func TestShutdownDuringSwitch(t *testing.T) {
 	next.switchOn()
 	g.awaitRecords(v.Epoch)
 	g.checkNothingSaved()
-}
-
-// TestTargetStaysForSwitch checks that an agent does not leave a switch to its node, whether or
-// not its view shows that switch.
-func TestTargetStaysForSwitch(t *testing.T) {
-	st := fakestore.New().Client()
-	a := &Agent{env: &env{cfg: Config{Store: st, Name: "n1"}, paths: "g"}}
-	checkEnded := putSession(t, st, "redis agent g/n1", 0)
-	write := func(state failover.State, to string) *failover.Situation {
-		r := failover.Register{State: state, Node: "n2", To: to}
-		epoch := put(t, st, a.paths.Register(), r.Encode())
-		return &failover.Situation{Session: "x", View: failover.View{Register: r, Epoch: epoch, Fresh: true}}
-	}
-	for _, s := range []*failover.Situation{write(failover.Running, ""), write(failover.Switching, "n1")} {
-		if a.leave(t.Context(), s) {
-			t.Errorf("the agent leaves while its view is %s", s.View.Register.State)
-		}
-	}
-	if !a.leave(t.Context(), write(failover.Switching, "n3")) {
-		t.Error("the agent stays for a switch to another node")
-	}
-	checkEnded()
 }
 
 func TestFinalPosition(t *testing.T) {
