@@ -212,27 +212,50 @@ func TestShutdownDuringSwitch(t *testing.T) {
 
 func TestFinalPosition(t *testing.T) {
 	file := openPositionFile(t.TempDir())
-	record := func(final bool) {
-		file.size.observe(info{"aof_current_size": "500"}, final, time.Now())
+	record := func(base string, final bool) {
+		file.size.observe(info{"aof_current_size": "500", "aof_base_size": base}, final, time.Now())
 		if err := file.update(&failover.Own{RunID: "1", Master: true, Log: true, ReplID: "x"}, false, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
-	check := func(keys, size int64, want string) {
+	check := func(process string, keys int64, size, want string) {
 		t.Helper()
-		o := failover.Own{RunID: "2", Restarted: true, Log: true, Keys: keys}
-		file.addHeld(&o, size)
-		if got := fmt.Sprint(o.Final, o.Held); got != want {
-			t.Errorf("with %d keys in %d bytes, Final and Held are %s, want %s", keys, size, got, want)
+		o := failover.Own{RunID: process, Restarted: true, Log: true, Keys: keys}
+		file.addHeld(&o, info{"aof_current_size": size, "aof_base_size": "88"})
+		if got := fmt.Sprint(o.Final, o.Held, o.Short); got != want {
+			t.Errorf("with %d keys in %s bytes, Final, Held and Short are %s, want %s", keys, size, got, want)
 		}
 	}
-	record(true)
-	check(1, 500, "true true")
-	check(0, 500, "true true") // a queue that has been emptied
-	check(1, 600, "true false")
-	check(1, 400, "false false")
-	record(false) // the next agent is about to open the gate
-	check(1, 500, "false false")
+	record("88", true)
+	check("2", 1, "500", "true true false")
+	check("2", 1, "600", "true false false")  // keys have expired since its promotion
+	check("3", 0, "500", "true true false")   // a queue that has been emptied
+	check("4", 1, "600", "false false false") // an operator has allowed writes again
+	check("5", 1, "400", "false false true")
+	record("0", true) // by the process that has created the file
+	check("6", 1, "588", "true true false")
+	check("7", 1, "550", "false false true")
+	record("88", false) // the next agent is about to open the gate
+	check("8", 1, "500", "false false false")
+}
+
+// TestFinalSizeSurvivesRestart checks that the first process of a server and the next one agree on
+// the size of its append-only file.
+func TestFinalSizeSurvivesRestart(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 1, nil, "appendonly yes")
+	m, _ := g.awaitRecords(0)
+	m.switchOff()
+	m.redis.Run()
+	m.until("it has loaded its file", func() bool { return m.redis.Info("loading") == "0" })
+	in := parseInfo(m.redis.Do("INFO"))
+	own := in.own()
+	own.Restarted = true
+	file := openPositionFile(m.cfg.Dir)
+	file.addHeld(&own, in)
+	if !own.Final {
+		t.Errorf("the record %+v is not final for a file of %s bytes", file.last, in["aof_current_size"])
+	}
 }
 
 func TestStrayMaster(t *testing.T) {

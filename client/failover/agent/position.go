@@ -24,6 +24,10 @@ type positionFile struct {
 	runID    string
 	received int64
 	copied   bool // Redis is rewriting its file, perhaps because of a full copy
+
+	// exact is the run id of a process whose file had exactly the final size. The file grows
+	// again as soon as that process is promoted and expires keys.
+	exact string
 }
 
 // position is a position in a replication history.
@@ -41,6 +45,9 @@ type position struct {
 	Old bool `json:"old,omitempty"`
 	// Final reports that the process was the master of ReplID, and accepts no more writes.
 	Final bool `json:"final,omitempty"`
+	// NoBase reports that a final Size omits the base file. The process that has created an
+	// empty one doesn't count it, but later processes do.
+	NoBase bool `json:"no_base,omitempty"`
 }
 
 func openPositionFile(dir string) *positionFile {
@@ -49,12 +56,20 @@ func openPositionFile(dir string) *positionFile {
 }
 
 // addHeld sets the fields of a restarted Redis that describe the data of its
-// previous process. size is the size of its append-only file.
-func (m *positionFile) addHeld(o *failover.Own, size int64) {
+// previous process. in is its INFO.
+func (m *positionFile) addHeld(o *failover.Own, in info) {
 	if !o.Restarted || !o.Log || m.last.RunID == o.RunID {
 		return
 	}
-	o.Final = m.last.Final && m.last.Size > 0 && size >= m.last.Size
+	size := in.int("aof_current_size")
+	if m.last.NoBase {
+		size -= in.int("aof_base_size")
+	}
+	// In a larger file, the record is outdated: an operator may have allowed writes again.
+	if size > 0 && size == m.last.Size {
+		m.exact = o.RunID
+	}
+	o.Final = m.last.Final && m.exact == o.RunID
 	if o.Keys == 0 && !o.Final {
 		return // the file may have been deleted
 	}
@@ -76,20 +91,21 @@ type logSize struct {
 	seen   int64 // the size at the time at
 	at     time.Time
 	final  bool // the file gets no more writes, and synced is its whole size
+	noBase bool // see position.NoBase
 }
 
 // observe is called with each INFO. final reports that Redis accepts no more writes.
 func (l *logSize) observe(in info, final bool, now time.Time) {
 	size := in.int("aof_current_size")
-	if in.ending() && in["aof_last_write_status"] == "ok" {
-		// Redis holds writes back during a slow sync, and appends them before it exits.
+	if final && in["aof_last_write_status"] == "ok" {
+		// Redis holds writes back during a slow sync, and appends them at the latest when it exits.
 		size += in.int("aof_buffer_length")
 	}
 	switch {
 	case in.rewriting():
 		*l = logSize{} // the next file may be smaller
 	case final:
-		*l = logSize{synced: size, seen: size, at: now}
+		*l = logSize{synced: size, seen: size, at: now, noBase: in["aof_base_size"] == "0"}
 	case size < l.seen:
 		*l = logSize{seen: size, at: now}
 	case now.Sub(l.at) >= memoryEvery:
@@ -122,6 +138,7 @@ func (m *positionFile) update(o *failover.Own, rewriting bool, received int64) e
 	}
 	p := position{RunID: o.RunID, Replica: !o.Master, ReplID: o.ReplID, Offset: o.Offset, Size: m.size.synced}
 	p.Final = o.Master && m.size.final
+	p.NoBase = p.Final && m.size.noBase
 	switch {
 	case o.Restarted || o.Loading || !o.Master && o.Link != "up":
 		return nil
@@ -158,7 +175,9 @@ func (m *positionFile) demoted(runID string, in info) error {
 		return nil
 	}
 	m.size.observe(in, true, time.Now())
-	return m.write(position{RunID: runID, Replica: true, ReplID: o.ReplID, Offset: o.Offset, Size: m.size.synced, Final: true})
+	p := position{RunID: runID, Replica: true, ReplID: o.ReplID, Offset: o.Offset, Size: m.size.synced, Final: true}
+	p.NoBase = m.size.noBase
+	return m.write(p)
 }
 
 // disown records that the data of Redis is no longer just a replica's.

@@ -92,10 +92,9 @@ func TestShortenedFile(t *testing.T) {
 
 func TestFinalSizeIncludesBuffer(t *testing.T) {
 	in := info{
-		"shutdown_in_milliseconds": "9000",
-		"aof_last_write_status":    "ok",
-		"aof_current_size":         "50",
-		"aof_buffer_length":        "2100",
+		"aof_last_write_status": "ok",
+		"aof_current_size":      "50",
+		"aof_buffer_length":     "2100",
 	}
 	var size logSize
 	size.observe(in, true, time.Now())
