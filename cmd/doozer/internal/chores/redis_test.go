@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/redistest"
+	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -36,6 +38,10 @@ func TestRedisChores(t *testing.T) {
 		{"replace a Redis server", quarterly, each(g.replaceServer)},
 	}, *only, *percent)
 	s := newSite(t, true)
+	// The leader's sweep opens a client after a minute. That must not count as growth.
+	s.set(session.PathOf(strings.Repeat("0", 32)), `{"v":1,"ttl_ms":1000}`)
+	s.awaitSweep()
+
 	var counting sync.WaitGroup
 	counting.Go(s.countRedisChanges)
 	t.Cleanup(counting.Wait)
