@@ -67,7 +67,7 @@ func TestReferenceOfCommands(t *testing.T) {
 var metricGroups = []struct{ title, prefixes string }{
 	{"Requests", "request connections_refused refused"},
 	{"Cluster", "is_leader term leader unconfirmed members peers link history_info quarantined"},
-	{"Warnings", "warning open certificate access clock time_ahead start_time"},
+	{"Warnings", "warning open certificate access clock time_ahead start_time stderr"},
 	{"Log and disk", "log commit apply checkpoint index db disk"},
 	{"Pending work", "proposals reads queue rev_waiters"},
 	{"Data", "rev files history undo clients directory"},

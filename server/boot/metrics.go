@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/doozer-store/doozer/internal/logqueue"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
 )
@@ -48,6 +49,7 @@ func (n *Node) registerMetrics() {
 	n.metrics.Registry().MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "doozer_disk_repairs_total", Help: "Repairs of damage in the data directory, including those before the last start.",
 	}, func() float64 { return float64(n.repairs.get(n.cfg.DataDir).Count) }))
+	n.metrics.Registry().MustRegister(logqueue.Metric(n.cfg.DroppedLines))
 	gauge("doozer_clients_limit", "Limit of doozer_clients. Beyond it, the cluster forgets the client that has been idle longest.", nil,
 		func() (limit float64) {
 			n.machine.View(func(st *store.Store) { limit = float64(st.Config().MaxClients) })

@@ -43,10 +43,11 @@ var ages = []age{
 
 // run calls f with a cluster of the given age.
 func run(t *testing.T, a age, f func(*world)) {
-	w := &world{aged: a.aged, level: a.level}
+	w := &world{aged: a.aged, level: a.level, logs: logs{}}
 	configure := func(c *boot.Config) {
 		c.History, c.SwapAfter = history, time.Hour // a standby stays one
 		c.Level = a.level
+		w.logs.attach(c)
 		if w.restored && c.Name != "a" {
 			c.Cluster = ""
 			c.Join = w.c.Nodes()[0].Addr()
@@ -58,6 +59,7 @@ func run(t *testing.T, a age, f func(*world)) {
 		w.db = c.Client()
 		w.ctx, w.cancel = context.WithCancel(t.Context())
 		defer w.stop()
+		defer w.logs.resume()
 		if a.aged {
 			w.grow()
 		} else {

@@ -7,7 +7,7 @@
 //	           becomes current; slow nodes serve; the leader stays
 //	faults     a node is killed, frozen, cut off, cut one way, or restarted; a disk is
 //	           slow or hangs; a link to peers or clients is long, thin or broken;
-//	           links drop large packets
+//	           links drop large packets; nobody reads the logs
 //	nodes      a standby, a follower, the leader; all at once, if they are only slow
 //	clusters   a new one; an aged, secured one, with standbys, a full history and a full
 //	           store, which was restored once and whose programs renew their key

@@ -36,7 +36,7 @@ func TestMatrix(t *testing.T) {
 				testRow(t, age, f)
 			})
 		}
-		for _, f := range partialFaults {
+		for _, f := range slices.Concat(partialFaults, logFaults) {
 			t.Run(age.name+"/"+f.name, func(t *testing.T) {
 				if age.aged || age.level < 4 {
 					need.Tier(t, need.Long)
@@ -96,6 +96,7 @@ func (w *world) suffer(f fault, who string, nodes ...*doozertest.Node) {
 	w.fault = fault{}
 	w.faulty = nil
 	w.c.Heal()
+	w.logs.resume()
 	for _, n := range nodes {
 		if f.undo != nil {
 			f.undo(n)
@@ -114,6 +115,7 @@ type world struct {
 	t    *testing.T
 	c    *doozertest.Cluster
 	db   *client.Client // of the administrator
+	logs logs
 	aged bool
 	// key is the key file of the programs, or "" in a cluster without keys.
 	key   string

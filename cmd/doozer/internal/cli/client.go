@@ -88,8 +88,9 @@ func (c *Env) Open(ctx context.Context, opts ...client.Option) (*client.Client, 
 
 // OpenSession opens a client and a session, which the caller must close. For each of
 // them, it waits up to wait for a store that is not reachable. A negative wait means
-// until ctx is done.
+// until ctx is done. It calls QueueLog.
 func (c *Env) OpenSession(ctx context.Context, wait time.Duration, opts ...session.Option) (db *client.Client, s *session.Session, err error) {
+	c.QueueLog()
 	retry := func(open func() error) error {
 		if wait == 0 {
 			return open()

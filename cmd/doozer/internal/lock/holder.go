@@ -102,7 +102,7 @@ func (r *holder) withSession(ctx context.Context, stdin io.Reader, fn func(*clie
 	if closeErr := s.Close(); err == nil && closeErr != nil {
 		// The command has succeeded, so this is only a warning: other clients must
 		// wait until the TTL has passed.
-		fmt.Fprintf(r.c.Stderr, "doozer: %s\n", cli.Plain(closeErr.Error()))
+		fmt.Fprintf(r.c.Log(), "doozer: %s\n", cli.Plain(closeErr.Error()))
 	}
 	return err
 }
@@ -185,7 +185,7 @@ func (r *holder) logJSON(event map[string]any) {
 		return
 	}
 	event["name"] = r.c.Subject
-	_ = json.NewEncoder(r.c.Stderr).Encode(event)
+	_ = json.NewEncoder(r.c.Log()).Encode(event)
 }
 
 // execute runs the command while t is held.

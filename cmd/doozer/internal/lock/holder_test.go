@@ -11,9 +11,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/internal/testutil/output"
 )
 
 // holdingVerbs returns a command line for each verb that runs a command while it
@@ -245,5 +247,23 @@ func TestRealObserveHead(t *testing.T) {
 	inv := program.Do(c.URI(), "", "elect", "-w", "0", "x", "--", "true")
 	if inv.Status != cli.StatusNotAcquired || !strings.Contains(inv.Stderr.String(), "another client is the leader") {
 		t.Errorf("elect -w 0: status %d, stderr %q", inv.Status, &inv.Stderr)
+	}
+}
+
+// TestRealHolderWithBlockedLog checks that the command runs, and doozer exits with its status,
+// although doozer can't write its events. The command gets the real stderr.
+func TestRealHolderWithBlockedLog(t *testing.T) {
+	t.Parallel()
+	c := clitest.StartReal(t, 1)
+	stderr := output.Blocked(t)
+	doozer := clitest.Command(t, "-a", c.URI(), "-o", "json", "lock", "a", "--", "sh", "-c", "[ /dev/fd/2 -ef /dev/fd/1 ] && exit 7")
+	doozer.Stdout = stderr
+	doozer.Stderr = stderr
+	if err := doozer.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer time.AfterFunc(clitest.Patience, func() { doozer.Process.Kill() }).Stop()
+	if err := doozer.Wait(); doozer.ProcessState.ExitCode() != 7 {
+		t.Errorf("doozer ended with %v, want status 7", err)
 	}
 }

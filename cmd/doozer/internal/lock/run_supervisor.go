@@ -122,7 +122,7 @@ func (s *supervisor) logEvent(text string, event map[string]any) {
 		s.logJSON(event)
 		return
 	}
-	fmt.Fprintf(s.c.Stderr, "doozer: run %s: %s\n", cli.Plain(s.c.Subject), cli.Plain(text))
+	fmt.Fprintf(s.c.Log(), "doozer: run %s: %s\n", cli.Plain(s.c.Subject), cli.Plain(text))
 }
 
 // heldPlace implements turn for a place in the queue.

@@ -173,10 +173,10 @@ func (c *command) redisAgent(ctx context.Context, f *agentFlags) error {
 	if f.verbose {
 		level = slog.LevelDebug
 	}
-	log := slog.New(slog.NewTextHandler(c.Stderr, &slog.HandlerOptions{Level: level}))
+	log, dropped := c.QueueLogger(level)
 	// Otherwise go-redis would also log the connection errors that the agent logs.
 	redis.SetLogger(&logging.VoidLogger{})
-	cfg := agents.Config{Logger: log}
+	cfg := agents.Config{Logger: log, DroppedLines: dropped}
 	for _, p := range places {
 		a, err := f.config(p, log)
 		if err != nil {
