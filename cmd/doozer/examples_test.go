@@ -220,7 +220,7 @@ func (sh *shell) try(e helpLine) {
 // accept.
 func checkLine(t *testing.T, line string) {
 	t.Helper()
-	for _, end := range []string{" |", " &", ";", " >", " 2>", " #"} {
+	for _, end := range []string{" |", " &", ";", " >", " 2>"} {
 		line, _, _ = strings.Cut(line, end)
 	}
 	given := clitest.Words(t, line)

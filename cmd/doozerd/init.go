@@ -50,14 +50,15 @@ keeps cluster.key, and revokes nothing. --client and --renew change the files of
 the nodes. Copy these to their machines; running nodes need no restart.
 
 --add creates the file of a new node, or of a node that replaces a dead one on
-another host. Started with this file, the node joins the running cluster. --add
-also updates the addresses of the nodes in ~/.config/doozer/key.`,
+another host. Started there with this file and an empty directory, the node
+joins the running cluster. --add also updates the addresses of the nodes in
+~/.config/doozer/key.`,
 		Example: `  doozerd init a=h1 b=h2 c=h3
-  doozerd --node a.node --data-dir /var/lib/doozer   # on h1, and so on
+  doozerd --node a.node --data-dir /var/lib/doozer
   doozer status
   doozerd init --client ops
   doozerd init --renew a
-  doozerd init --add d=h4   # then, on h4, with an empty directory:
+  doozerd init --add d=h4
   doozerd --node d.node --data-dir /var/lib/doozer`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(_ *cobra.Command, args []string) error {

@@ -134,7 +134,7 @@ func TestRingPage(t *testing.T) {
 	for i := 1; i < len(blocks); i += 2 {
 		for _, text := range regexp.MustCompile(`(?m)^(\$ )?doozer ring .*\n([^$d\n].*\n)*`).FindAllString(blocks[i], -1) {
 			line, want, _ := strings.Cut(text, "\n")
-			line, _, _ = strings.Cut(strings.TrimPrefix(line, "$ "), " #")
+			line = strings.TrimPrefix(line, "$ ")
 			got := run(strings.Replace(line, "/usr/share/dict/american-english", "-", 1)).Stdout.String()
 			if strings.Contains(want, "owner") && got != want {
 				t.Errorf("%s prints %q, but the page shows %q", line, got, want)
