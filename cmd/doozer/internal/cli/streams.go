@@ -104,7 +104,8 @@ func terminalWidth(stream any) (columns int, ok bool) {
 // UntilUnread returns a context that is also canceled when stdout is a pipe or
 // socket and its reader closes it. Without this, a verb that prints rarely would
 // notice the closed pipe only at its next line: 'doozer elect --observe NAME | head
-// -1' would wait for one more change. The caller must call cancel.
+// -1' would wait for one more change. On macOS, it works only for a pipe. The caller
+// must call cancel.
 func (c *Env) UntilUnread(ctx context.Context) (within context.Context, cancel func()) {
 	within, end := context.WithCancel(ctx)
 	out, ok := c.Out.(*os.File)
@@ -117,7 +118,7 @@ func (c *Env) UntilUnread(ctx context.Context) (within context.Context, cancel f
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		if awaitUnread(int(out.Fd()), int(stop.Fd())) {
+		if awaitUnread(out, stop) {
 			end()
 		}
 	})
@@ -129,18 +130,23 @@ func (c *Env) UntilUnread(ctx context.Context) (within context.Context, cancel f
 	}
 }
 
-// awaitUnread returns true when all readers of out have closed it, and false when
-// the other end of stop is closed.
-func awaitUnread(out, stop int) bool {
+// awaitUnread returns true when all readers of out have closed it. It returns false when
+// the other end of stop is closed, or if the system can't watch out.
+func awaitUnread(out, stop *os.File) bool {
+	// Linux always reports a hangup, but macOS ignores a descriptor without requested events.
+	// There, POLLHUP also reports the end of input, and a socket can have a reader after that.
+	ends := []unix.PollFd{{Fd: int32(out.Fd())}, {Fd: int32(stop.Fd()), Events: unix.POLLIN}}
+	if info, err := out.Stat(); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
+		ends[0].Events = unix.POLLHUP
+	}
 	for {
-		ends := []unix.PollFd{{Fd: int32(out)}, {Fd: int32(stop)}}
 		_, err := unix.Poll(ends, -1)
-		switch {
-		case err == unix.EINTR:
-		case err != nil || ends[1].Revents != 0:
-			return false
-		case ends[0].Revents != 0:
-			return ends[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0
+		if err == unix.EINTR {
+			continue
 		}
+		if err != nil || ends[1].Revents != 0 {
+			return false
+		}
+		return ends[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0
 	}
 }

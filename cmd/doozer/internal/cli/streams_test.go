@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 )
 
 // Concurrent writes by the program and by a process lose no output, even if stdout
@@ -34,4 +36,41 @@ func TestStreams(t *testing.T) {
 	if out != os.Stdout || errs != nil {
 		t.Errorf("streams returned %T for a file and %T for nil", out, errs)
 	}
+}
+
+// TestUntilUnread checks that the context ends with the reader of a pipe, and that cancel
+// returns for every kind of output.
+func TestUntilUnread(t *testing.T) {
+	r, pipe, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer pipe.Close()
+	file, err := os.Create(filepath.Join(t.TempDir(), "out"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	await := func(what string, done <-chan struct{}) {
+		select {
+		case <-done:
+		case <-time.After(time.Minute):
+			t.Fatalf("%s does not end", what)
+		}
+	}
+
+	for _, out := range []*os.File{pipe, file} {
+		_, cancel := New(nil, nil, out, io.Discard).UntilUnread(t.Context())
+		returned := make(chan struct{})
+		go func() {
+			cancel()
+			close(returned)
+		}()
+		await("cancel for "+out.Name(), returned)
+	}
+
+	within, cancel := New(nil, nil, pipe, io.Discard).UntilUnread(t.Context())
+	r.Close()
+	await("the context of a pipe without a reader", within.Done())
+	cancel()
 }
