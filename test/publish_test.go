@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/version"
 )
 
 func TestReleaseNotes(t *testing.T) {
@@ -45,6 +46,85 @@ func TestReleaseNotes(t *testing.T) {
 				t.Errorf("got %v and %q, want the problem %q", err, &stderr, c.problem)
 			}
 		})
+	}
+}
+
+// tagRelease is a script that makes a few commits within one second, and tags the last one as
+// version $2. It writes the versions of the builds before that to $1/earlier.
+const tagRelease = `set -o pipefail
+	export GIT_{AUTHOR,COMMITTER}_{NAME=test,EMAIL=test@example.com,DATE=2027-01-02T03:04:05Z}
+	export GIT_CONFIG_GLOBAL=/dev/null
+	echo 0.6.0+20270101000000.g0123456789ab >"$1/earlier"
+	for i in 1 2 3 4; do
+		touch "file$i"
+		git add .
+		git commit -qm "change $i"
+		packaging/version >>"$1/earlier"
+		touch uncommitted
+		packaging/version >>"$1/earlier"
+		rm uncommitted
+	done
+	git tag -f "v$2" >/dev/null
+`
+
+// TestVersionAtTag checks that only the clean tag of a release gives files the bare number, and
+// that its package upgrades the earlier builds.
+func TestVersionAtTag(t *testing.T) {
+	need.Program(t, "git")
+	need.Program(t, "dpkg")
+	tree := writeTree(t, map[string]string{
+		"repo/packaging/version":           readPage(t, "packaging/version"),
+		"repo/internal/version/version.go": `const Number = "1.2.3"`,
+	})
+	inTree(t, `cd "$1/repo"
+		git init -q
+		`+tagRelease+`
+		set -x
+		test "$(packaging/version name)" = 1.2.3
+		for earlier in $(cat "$1/earlier"); do
+			dpkg --compare-versions "$(packaging/version)" gt "$earlier"
+		done
+
+		touch uncommitted
+		packaging/version name | grep -Ex '1.2.3\+20270102030405.g[0-9a-f]{12}.dirty'
+		rm uncommitted
+
+		release=$(packaging/version)
+		GIT_COMMITTER_DATE=2027-01-02T03:04:06Z git commit -q --allow-empty -m later
+		git tag v1.2.4
+		packaging/version name | grep -Ex '1.2.3\+20270102030406.g[0-9a-f]{12}'
+		dpkg --compare-versions "$(packaging/version)" gt "$release"`, tree, "1.2.3")
+}
+
+// TestDistAtTag builds the last commit as a release. It checks the names of the downloads, and
+// that the deb and the rpm upgrade the earlier builds.
+func TestDistAtTag(t *testing.T) {
+	need.Tier(t, need.Long)
+	need.Program(t, "dpkg")
+	need.Program(t, "rpm")
+	names := inTree(t, `git clone -q . "$1/repo"
+		cd "$1/repo"
+		`+tagRelease+`
+		SYSTEMS=linux/amd64 packaging/build dist/out >/dev/null
+		cd dist/out
+		set -x
+		deb=$(dpkg-deb -f ./*.deb Version)
+		rpm=$(rpm -qp --queryformat '%{VERSION}' ./*.rpm)
+		for earlier in $(cat "$1/earlier"); do
+			dpkg --compare-versions "$deb" gt "$earlier"
+			test "$(rpm --eval "%{lua: print(rpm.vercmp('$rpm', '$earlier'))}")" = 1
+		done
+		sha256sum --check --quiet SHA256SUMS
+		LC_ALL=C ls`, t.TempDir(), version.Number)
+	want := strings.ReplaceAll(`SHA256SUMS
+doozer-X-1.x86_64.rpm
+doozer-X.tgz
+doozer-vX-linux-amd64.tar.gz
+doozer_X_amd64.deb
+doozer_store-X-py3-none-any.whl
+`, "X", version.Number)
+	if string(names) != want {
+		t.Errorf("the downloads are\n%swant\n%s", names, want)
 	}
 }
 
