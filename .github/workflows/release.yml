@@ -5,9 +5,13 @@ on:
     tags: ['v[0-9]+.[0-9]+.[0-9]+']
 # Each job names the rights that it needs.
 permissions: {}
+defaults:
+  run:
+    shell: bash # in a container, the default is sh
 jobs:
   dist:
     runs-on: ubuntu-24.04
+    container: buildpack-deps:bookworm # as in ci.yml
     timeout-minutes: 30
     permissions:
       contents: read
@@ -15,6 +19,8 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+      # The checkout belongs to the runner's user.
+      - run: git config --system safe.directory '*'
       - name: Check that the tag, the version and the changelog agree
         run: |
           mkdir dist
@@ -23,6 +29,10 @@ jobs:
         with:
           go-version-file: go.mod
           cache: false # a release must not depend on what other runs have left
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 22
+          package-manager-cache: false
       - run: make dist
       - uses: actions/upload-artifact@v6
         with:
@@ -36,6 +46,13 @@ jobs:
   images:
     needs: ci
     runs-on: ubuntu-24.04
+    container:
+      image: buildpack-deps:bookworm # for the buildah that test/platforms uses
+      options: --privileged
+    env:
+      # These work inside a container.
+      BUILDAH_ISOLATION: chroot
+      STORAGE_DRIVER: vfs
     timeout-minutes: 30
     permissions:
       contents: read
@@ -44,6 +61,8 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+      - run: git config --system safe.directory '*'
+      - run: apt-get update && apt-get install -y --no-install-recommends buildah
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
@@ -67,11 +86,15 @@ jobs:
           name: dist
       - uses: actions/attest-build-provenance@v3
         id: provenance
+        # In a private repository, this fails with most of GitHub's plans.
+        if: ${{ !github.event.repository.private }}
         with:
           subject-checksums: out/SHA256SUMS
       - name: Create the draft
         run: |
-          cp "$PROVENANCE" out/provenance.sigstore.json
+          if [ -n "$PROVENANCE" ]; then
+            cp "$PROVENANCE" out/provenance.sigstore.json
+          fi
           gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "$GITHUB_REF_NAME" --notes-file notes.md out/*
         env:
           GH_REPO: ${{ github.repository }}
