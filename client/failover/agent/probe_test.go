@@ -130,7 +130,7 @@ func TestWatchdog(t *testing.T) {
 		{"a crowded host", 1, 0, 999, 100},
 		{"frozen during a command", 100, 0, 30, 40},
 		{"waiting for a search", 0, 100, 999, 100},
-		{"hung, with io-threads and a quota", 0, 35, 999, 10},
+		{"hung, while another thread frees memory", 0, 35, 999, 10},
 	} {
 		after := func(seconds int) cpuTime {
 			percent := float64(min(seconds, tt.seconds)) * float64(time.Second) / 100

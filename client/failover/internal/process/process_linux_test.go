@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -131,5 +132,31 @@ func TestCPUOfThreads(t *testing.T) {
 	}
 	if all <= main {
 		t.Errorf("all threads have %v, and the main thread %v", all, main)
+	}
+}
+
+// TestCPUOmitsIOThreads lets a thread of this process spin under the name that Redis gives them.
+func TestCPUOmitsIOThreads(t *testing.T) {
+	p := Process{Pid: os.Getpid()}
+	p.start = p.stat()[19]
+	const spin = 20 * clockTick
+	counted := make(chan time.Duration)
+	go func() {
+		runtime.LockOSThread() // the thread ends with the goroutine
+		if err := os.WriteFile("/proc/thread-self/comm", []byte("io_thd_1"), 0); err != nil {
+			t.Error(err)
+		}
+		_, before := p.CPU()
+		used := func() time.Duration { return timeIn(readStat("/proc/thread-self/stat")) }
+		for end := used() + spin; used() < end; {
+			for range 1_000_000 {
+			}
+		}
+		_, after := p.CPU()
+		_ = os.WriteFile("/proc/thread-self/comm", []byte("test"), 0) // the main thread never ends
+		counted <- after - before
+	}()
+	if got := <-counted; got > spin/2 {
+		t.Errorf("%v of %v were counted", got, spin)
 	}
 }
