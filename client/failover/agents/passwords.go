@@ -6,6 +6,8 @@ import (
 	"errors"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"github.com/doozer-store/doozer/client/failover/agent"
 	"github.com/doozer-store/doozer/client/failover/replica"
 )
@@ -24,6 +26,9 @@ type sharedLogin struct {
 	// turn permits one check at a time, so that clients with a wrong password can't use up
 	// the connections of Redis.
 	turn chan struct{}
+	// checks lets simultaneous logins with one password share a check. A busy Redis could not
+	// answer them all within verifyLimit.
+	checks singleflight.Group
 }
 
 func newSharedLogin(cfg *Config) *sharedLogin {
@@ -35,6 +40,19 @@ func (s *sharedLogin) Accepts(ctx context.Context, password string) bool {
 	if password == "" { // replica.Open would send no AUTH
 		return false
 	}
+	result := s.checks.DoChan(password, func() (any, error) { // ends within verifyLimit
+		return s.check(context.WithoutCancel(ctx), password), nil
+	})
+	select {
+	case r := <-result:
+		return r.Val.(bool)
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// check asks each Redis that has the port's login whether it accepts the password.
+func (s *sharedLogin) check(ctx context.Context, password string) bool {
 	ctx, cancel := context.WithTimeout(ctx, verifyLimit)
 	defer cancel()
 	select {
