@@ -28,8 +28,10 @@ func expiryMargin(c *x509.Certificate) time.Duration {
 
 // Overdue describes the most urgent certificate in the Chain that should have been renewed.
 // It returns "" if there is none.
-func (f *File) Overdue() string {
-	chain := f.Chain()
+func (f *File) Overdue() string { return Overdue(f.Chain()) }
+
+// Overdue is File.Overdue for any chain, which begins with its leaf.
+func Overdue(chain []*x509.Certificate) string {
 	overdue := slices.DeleteFunc(slices.Clone(chain), func(c *x509.Certificate) bool { return time.Until(c.NotAfter) >= expiryMargin(c) })
 	if len(overdue) == 0 {
 		return ""
@@ -57,6 +59,11 @@ func (f *File) findChain() []*x509.Certificate {
 	if err != nil {
 		return known
 	}
+	return LongestLasting(chains)
+}
+
+// LongestLasting returns the chain that expires last. There must be at least one.
+func LongestLasting(chains [][]*x509.Certificate) []*x509.Certificate {
 	return slices.MaxFunc(chains, func(a, b []*x509.Certificate) int { return endOf(a).Compare(endOf(b)) })
 }
 

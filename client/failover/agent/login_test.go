@@ -1,7 +1,12 @@
 package agent
 
 import (
+	"bufio"
+	"context"
+	"io"
+	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -9,7 +14,103 @@ import (
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/client/failover/replica"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
+
+// answer serves lis as a Redis that has one reply to all commands. It returns their number.
+func answer(t *testing.T, lis net.Listener, reply string) *atomic.Int64 {
+	var commands atomic.Int64
+	var wg sync.WaitGroup
+	t.Cleanup(func() {
+		lis.Close()
+		wg.Wait()
+	})
+	wg.Go(func() {
+		for c, err := lis.Accept(); err == nil; c, err = lis.Accept() {
+			context.AfterFunc(t.Context(), func() { c.Close() })
+			wg.Go(func() {
+				for in := bufio.NewScanner(c); in.Scan(); {
+					if strings.HasPrefix(in.Text(), "*") {
+						commands.Add(1)
+						io.WriteString(c, reply+"\r\n")
+					}
+				}
+			})
+		}
+	})
+	return &commands
+}
+
+func listen(t *testing.T) net.Listener {
+	lis, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return lis
+}
+
+// TestRefusingReplies checks both clients of the agent. TestLoginCheck provokes these replies.
+func TestRefusingReplies(t *testing.T) {
+	t.Parallel()
+	for reply, want := range map[string]bool{
+		"-WRONGPASS invalid username-password pair or user is disabled.":                    true,
+		"-NOAUTH Authentication required.":                                                  true,
+		"-ERR AUTH <password> called without any password configured for the default user.": true,
+		"-ERR max number of clients reached":                                                false,
+		"-NOPERM User NOAUTH has no permissions to run the 'info' command":                  false,
+	} {
+		lis := listen(t)
+		answer(t, lis, reply)
+		l := loginCheck{env: testEnv(t, replica.Target{Addr: lis.Addr().String(), Password: "a"})}
+		l.cfg.Redis = lis.Addr().String()
+		poll.Until(t, "the result for "+reply, func() bool {
+			l.at = time.Time{}
+			l.check(t.Context(), credentials{password: "a"})
+			return l.refused == want
+		})
+		if _, err := l.redis.info(t.Context()); refusesLogin(err) != want {
+			t.Errorf("refusesLogin(%q) = %t", err, !want)
+		}
+	}
+}
+
+func TestRefusedPasswordIsNotPassedOn(t *testing.T) {
+	t.Parallel()
+	lis := listen(t)
+	commands := answer(t, lis, "-ERR unknown command")
+	s := setup{env: testEnv(t, replica.Target{Addr: lis.Addr().String()})}
+	s.login.tried = credentials{password: "new"}
+	for _, refused := range []bool{true, false} {
+		s.login.refused = refused
+		err := s.setMasterAuth(t.Context())
+		if sent := commands.Load() > 0; sent == refused {
+			t.Errorf("refused: %t, sent to Redis: %t, %v", refused, sent, err)
+		}
+	}
+}
+
+func TestAcceptsLogin(t *testing.T) {
+	t.Parallel()
+	a := &Agent{env: &env{cfg: Config{Name: "self"}}}
+	for _, tt := range []struct {
+		name  string
+		alive bool
+		stat  failover.Stat
+		want  bool
+	}{
+		{"replica", true, failover.Stat{Role: failover.RoleReplica}, true},
+		{"self", true, failover.Stat{Role: failover.RoleReplica}, false},
+		{"no agent", false, failover.Stat{Role: failover.RoleReplica}, false},
+		{"down", true, failover.Stat{Role: failover.RoleDown}, false},
+		{"refused", true, failover.Stat{Role: failover.RoleReplica, LoginRefused: true}, false},
+	} {
+		n := failover.NodeView{Alive: tt.alive, Stat: tt.stat}
+		n.Name = tt.name
+		if a.acceptsLogin(n) != tt.want {
+			t.Errorf("%s: want %t", tt.name, tt.want)
+		}
+	}
+}
 
 // TestLoginCheck changes the password in Redis, and not in the agent.
 func TestLoginCheck(t *testing.T) {

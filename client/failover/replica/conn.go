@@ -44,6 +44,9 @@ const (
 var (
 	// ErrRefused means that Redis replied with an error, which the text contains.
 	ErrRefused = errors.New("redis refused")
+	// ErrLogin means that Redis refused a wrong, missing or needless password. Such an error is
+	// also an ErrRefused.
+	ErrLogin = errors.New("redis refused the login")
 	// ErrGone means that Redis does not have the requested part of the history.
 	ErrGone = errors.New("redis does not have the requested replication ID and offset")
 	// ErrProtocol means that Redis sent something that violates the protocol.
@@ -55,6 +58,13 @@ type Refusal string
 
 func (r Refusal) Error() string { return ErrRefused.Error() + ": " + string(r) }
 func (r Refusal) Unwrap() error { return ErrRefused }
+
+// Is reports whether target is ErrLogin, and r is such a reply.
+func (r Refusal) Is(target error) bool {
+	code, text, _ := strings.Cut(string(r), " ")
+	needless := code == "ERR" && strings.Contains(text, "without any password configured")
+	return target == ErrLogin && (code == "WRONGPASS" || code == "NOAUTH" || needless)
+}
 
 // Target is the address of a Redis with the credentials for it.
 type Target struct {
