@@ -11,7 +11,7 @@ var (
 	fence  = regexp.MustCompile("(?ms)^ *```(\\w*)\n(.*?)^ *```")
 	prompt = regexp.MustCompile(`^ *\w*[$#] `)
 	// program matches the start of a command in a block without prompts.
-	program   = regexp.MustCompile(`^\s*(doozerd?|make|go|pip|npm|curl|grpcurl|podman\S*|kubectl|git|export|source|for|while|until|\w+=\S*) |^\w+\(\) `)
+	program   = regexp.MustCompile(`^\s*(doozerd?|make|go|pip|npm|curl|grpcurl|podman\S*|kubectl|git|export|source|for|while|until|\w+=\S*) |^\w+\(\) |^\s*\(set `)
 	continued = regexp.MustCompile(`(\\|&&|\||\bdo|\{)$|'`) // also by an open quote
 	quoted    = regexp.MustCompile(`'[^']*'|"(\\.|[^"\\])*"|\\.|\$[?*#]|\$\{[^}]*\}|\$\(\([^)]*\)\)|\[\[ .* \]\]`)
 )

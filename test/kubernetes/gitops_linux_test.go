@@ -50,7 +50,7 @@ func checkSyncs(n namespace) {
 func repeatSecrets(n namespace) {
 	n.follow("Start the archiver")
 	for script, want := range map[string]string{
-		n.section("Start the archiver", "doozer-0", "doozer-9")[0].script: "standard input is empty",
+		n.section("Start the archiver", "doozer-0", "doozer-9")[0].script: "not found",
 		": | ./save-secret empty key=-":                                   "standard input is empty",
 		"./save-secret --replace doozer-archive ~/nowhere/*.node":         "not a file",
 		"./save-secret --replace doozer-archive":                          "usage",

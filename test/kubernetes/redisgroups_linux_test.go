@@ -61,7 +61,7 @@ func testRedisLoss(n namespace) {
 		push(n, "early", "early")
 	})
 	n.step("bad files", func(n namespace) {
-		n.run(": >empty.rdb; head -c 60 ~/cache.rdb >short.rdb")
+		n.run(": >empty.rdb; head -c 60 ~/cache-backups/*.rdb >short.rdb")
 		for file, want := range map[string]string{"empty.rdb": "is empty", "short.rdb": "server has exited"} {
 			if _, err := n.try("redis/import-rdb %s", file); err == nil || !strings.Contains(err.Error(), want) {
 				n.Errorf("import of %s: %v, want an error with %q", file, err, want)
@@ -72,7 +72,7 @@ func testRedisLoss(n namespace) {
 	n.step("import", func(n namespace) {
 		master := n.redisMaster()
 		// The first attempt is killed while the master copies the temporary server.
-		n.run(`sed 's/^await master_link.*/kill -9 $$/' redis/import-rdb >killed; ! bash killed ~/cache.rdb &>/dev/null`)
+		n.run(`sed 's/^await master_link.*/kill -9 $$/' redis/import-rdb >killed; ! bash killed ~/cache-backups/*.rdb &>/dev/null`)
 		n.await("slave", inRedis+"redis-cli ROLE", master)
 		n.enter(n.redisSection("Restore the data")...)
 		push(n, "new", "saved new")
