@@ -318,13 +318,13 @@ func TestDocumentedLines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"edge-cases.md", "older-versions.md", "operation.md", "redis.md", "security.md"} {
+	for _, name := range []string{"edge-cases.md", "operation.md", "redis.md", "security.md"} {
 		pages = append(pages, "../../docs/reference/"+name)
 	}
 	prompt := regexp.MustCompile(`(?m)^ *[$#] (?:bin/)?(doozer .*)$`)
 	plain := strings.NewReplacer("\\\n", "", "$rev", "7")
 	lines := 0
-	for _, page := range append(pages, "../../README.md", "../../test/release/testdata/early-builds.md") {
+	for _, page := range append(pages, "../../README.md", "../../CHANGELOG.md", "../../test/release/testdata/early-builds.md") {
 		for _, block := range blocks(t, page) {
 			for _, line := range prompt.FindAllStringSubmatch(plain.Replace(block), -1) {
 				checkLine(t, line[1])

@@ -134,35 +134,30 @@ func fetch(t *testing.T, c *doozertest.Cluster, method, url, body string) string
 	return string(text)
 }
 
-// The meaning of an alert is the comment above its rule.
-func TestReferenceOfAlerts(t *testing.T) {
+// TestAlertsAreExplained checks that each rule has its meaning in a comment, and that each alert
+// has a row in docs/troubleshooting.md.
+func TestAlertsAreExplained(t *testing.T) {
 	var file struct{ Groups []struct{ Rules []yaml.Node } }
 	if err := yaml.Unmarshal([]byte(distFile(t, "prometheus/alerts.yaml")), &file); err != nil {
 		t.Fatal(err)
 	}
-	var out strings.Builder
+	page := distFile(t, "../docs/troubleshooting.md")
 	for _, group := range file.Groups {
 		for _, node := range group.Rules {
-			var rule struct {
-				Alert, Record, Expr, For string
-				Labels                   struct{ Severity string }
-			}
+			var rule struct{ Alert, Record string }
 			if err := node.Decode(&rule); err != nil {
 				t.Fatal(err)
 			}
-			name := rule.Alert + rule.Record
-			meaning := regexp.MustCompile(`(?m)^# `).ReplaceAllString(node.HeadComment, "")
-			if meaning == "" {
-				t.Errorf("%s has no comment above its rule", name)
+			if node.HeadComment == "" {
+				t.Errorf("%s has no comment above its rule", rule.Alert+rule.Record)
 			}
-			kind := "Severity " + rule.Labels.Severity + ". It fires at once if:"
-			if rule.Record != "" {
-				kind = "This is a recording rule, which the alerts use:"
-			} else if rule.For != "" {
-				kind = "Severity " + rule.Labels.Severity + ". It fires if this holds for " + rule.For + ":"
+			row := rule.Alert
+			if strings.HasPrefix(row, "DoozerRedis") {
+				row = "DoozerRedis..."
 			}
-			fmt.Fprintf(&out, "\n## %s\n\n%s\n\n%s\n\n%s", name, meaning, kind, reference.Block(rule.Expr))
+			if row != "" && !strings.Contains(page, "| "+row+" |") {
+				t.Errorf("docs/troubleshooting.md has no row for %s", rule.Alert)
+			}
 		}
 	}
-	reference.Check(t, "alerts.md", "rules", out.String())
 }

@@ -1,6 +1,6 @@
 # Alert rules for Prometheus. Each scraped node has the labels job="doozer" and instance; if your
 # job has another name, change it here. docs/reference/metrics.md explains the metrics.
-# 'make reference' copies the comment above each rule to docs/reference/alerts.md.
+# docs/troubleshooting.md has the first thing to do for each alert.
 groups:
   - name: doozer
     rules:

@@ -25,7 +25,7 @@ type condition struct {
 // smallCalls is the load of conditions that don't limit a rate.
 var smallCalls = schedule{every: 100 * time.Millisecond, calls: 1, size: tableValue, reads: true}
 
-// conditions are the rows of the table of faults. docs/performance.md describes them.
+// conditions are the rows of the table of faults. README.md describes them.
 var conditions = []condition{
 	{
 		title:  "every sync takes 700 ms",

@@ -95,7 +95,7 @@ func testUpgrade(n namespace) {
 	})
 	n.withoutOutage("upgrade", func(n namespace) {
 		n.listFounded()
-		n.replacePods(func() { n.enter(sectionOf(n.T, "docs/upgrading.md", "The Kubernetes manifest")...) }, threePods...)
+		n.replacePods(func() { n.enter(sectionOf(n.T, "CHANGELOG.md", "The Kubernetes manifest")...) }, threePods...)
 		n.follow("Start the archiver")
 		n.run("mkdir ~/doozer-keys; mv cluster.key *.node ~/doozer-keys; mv key ~/doozer-keys/admin.key")
 	})
