@@ -48,7 +48,7 @@ func typedCommands(page string) (commands []string) {
 	return commands
 }
 
-// habits are what works in a script for bash, but not when a reader pastes it into zsh, or into
+// habits lists constructs that work in a script for bash, but fail when pasted into zsh, or into
 // a shell that already has jobs. The patterns see a command with Q in place of its quoted parts.
 var habits = []struct {
 	pattern *regexp.Regexp
