@@ -66,7 +66,7 @@ func (e *election) describe(b *Bid) string {
 		return text + " from a shortened append-only file"
 	case e.strayed(b), fromLog(b) && b.HeldID != "" && unknown:
 		return text + " from its append-only file of an unknown history"
-	case fromLog(b) && e.keptAll(b) && !e.rolledBack(b):
+	case fromLog(b) && e.keptAll(b):
 		return text + " from its append-only file as the last master"
 	case fromLog(b) && !b.Old && e.recorded(b) >= 0:
 		return fmt.Sprintf("%s from its append-only file last seen at offset %d", text, e.recorded(b))

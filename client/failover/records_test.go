@@ -57,16 +57,6 @@ func TestElectByRecords(t *testing.T) {
 			b.HeldID = ""
 			b.Keys = 1
 		}, waits},
-		{"the master's disk is from a snapshot", func(v *View, a, b *Bid) {
-			v.Nodes[0].Held.Recorded = true
-			a.HeldOffset = 60
-			b.Keys = 1
-		}, "last seen at offset 60"},
-		{"the master's record is late", func(_ *View, a, _ *Bid) { a.HeldOffset = 60 }, "as the last master"},
-		{"it is late, and the keys agree", func(_ *View, a, b *Bid) {
-			a.HeldOffset = 60
-			b.Keys = 9
-		}, ""},
 		{"the replica lacks the boot fence", func(_ *View, _, b *Bid) {
 			b.Master = true
 			b.HeldRole = RoleMaster
@@ -79,6 +69,23 @@ func TestElectByRecords(t *testing.T) {
 		won := c.Winner != nil && c.Winner.Node == "a"
 		if won != (tt.want == "") || !strings.Contains(c.Why, tt.want) {
 			t.Errorf("%s: got %+v, %q; want %q", tt.name, c.Winner, c.Why, tt.want)
+		}
+	}
+}
+
+// TestElectWithOldRecord checks that the last master doesn't win with a record below the floor. Its
+// disk may have stalled, or may be from a snapshot.
+func TestElectWithOldRecord(t *testing.T) {
+	for _, keys := range []int64{1, 9, 10} {
+		v, a, b := afterPowerCut()
+		a.HeldOffset = 60
+		b.Keys = keys
+		if c := Elect(v, time.Hour, time.Hour); c.Winner == nil || c.Winner.Node != "b" {
+			t.Errorf("with a recent replica of %d keys: got %+v, %q", keys, c.Winner, c.Why)
+		}
+		b.HeldOffset = 60
+		if c := Elect(v, time.Hour, time.Hour); c.Winner != nil || strings.Contains(c.Why, "as the last master") {
+			t.Errorf("with an old replica of %d keys: got %+v, %q", keys, c.Winner, c.Why)
 		}
 	}
 }

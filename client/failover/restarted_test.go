@@ -16,6 +16,7 @@ func TestElectRestarted(t *testing.T) {
 		b.ReplID = "x"
 		b.Log = true
 		b.HeldID = "r"
+		b.HeldOffset = 60
 	}
 	shortLog := func(v *View, b *Bid) {
 		lastLog(v, b)
@@ -96,8 +97,24 @@ func TestElectRestarted(t *testing.T) {
 			c.ReplID = "x"
 			c.Log = true
 			c.HeldID = "r"
-			a(v).Held = Held{ReplID: "r", Offset: 101}
+			c.HeldOffset = 99
+			a(v).Held = Held{ReplID: "r", Offset: 99}
 		}, "c"},
+		{"its record is older than the floor", func(v *View, b, c *Bid) {
+			lastLog(v, c)
+			c.Intact = true
+			a(v).Held = Held{ReplID: "r", Offset: 99}
+		}, "b"},
+		{"no other file has the floor either", func(v *View, b, c *Bid) {
+			lastLog(v, c)
+			c.Intact = true
+			a(v).Held = Held{ReplID: "r", Offset: 101}
+		}, "max_lag_s"},
+		{"the same position on a disk that stalls", func(v *View, _, c *Bid) {
+			c.Offset = 100
+			v.Nodes[1].Stat.Stalled = true
+		}, "c"},
+		{"more data on a disk that stalls", func(v *View, _, _ *Bid) { v.Nodes[1].Stat.Stalled = true }, "b"},
 		{"its append-only file is outdated", func(v *View, b, c *Bid) {
 			v.Register.Prev = "c"
 			c.ReplID = "x"
