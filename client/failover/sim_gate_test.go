@@ -67,7 +67,8 @@ func (w *world) replicas(m *simRedis) map[string]int {
 // the age of an acknowledgement: Redis counts whole seconds, once a second.
 func (w *world) acceptsWrites(a *simAgent) bool {
 	r := a.redis
-	if !r.up || r.hung || r.ending || r.denied || !r.master || r.shut {
+	rejects := r.ending || r.denied || r.failing || r.shut
+	if !r.up || r.hung || !r.master || rejects {
 		return false
 	}
 	recent := func(at int) bool { return w.now-at < 1000*(r.lagS+2) }

@@ -50,7 +50,8 @@ var outages = []outage{
 	{name: "cut after a failover", stop: cutAfter(loseMasterHost, 8000), reasons: []reason{unsettled}, allowed: tornFiles},
 	{name: "cut twice", stop: cutAfter(surviveCut, 5000), reasons: []reason{unsettled}, allowed: tornFiles},
 	{name: "cut without the agent", stop: cutAfter(stopMasterAgent, 3000), reasons: []reason{unsettled}, allowed: tornFiles},
-	{name: "cut, old disk", stop: cutAndRestoreDisk, reasons: []reason{damaged}, allowed: tornFiles},
+	{name: "half a command, then stop", stop: stopAfterHalfCommand, allowed: tornFiles},
+	{name: "cut, old disk", stop: cutAndRestoreDisk, allowed: tornFiles},
 
 	{name: "allowed by hand", stop: allowByHand(loseReplicaHost), allowed: tornFiles},
 	{name: "allowed by hand, no agent", stop: allowByHand(stopMasterAgent), allowed: tornFiles},
@@ -71,11 +72,16 @@ var outages = []outage{
 func TestOutages(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
 	t.Parallel()
+	playAll(t, outages, simSeeds(t, 4, 8))
+}
+
+// playAll plays outages with each kind of data.
+func playAll(t *testing.T, outages []outage, seeds uint64) {
 	for _, o := range outages {
 		for _, load := range simLoads {
 			t.Run(o.name+"/"+load.name, func(t *testing.T) {
 				counts := make(map[finding]int)
-				for seed := range simSeeds(t, 4, 8) {
+				for seed := range seeds {
 					w := o.play(seed, load)
 					for f := range w.found {
 						counts[f]++
@@ -138,12 +144,35 @@ func cutTwo(w *world) {
 func cutAndRestoreDisk(w *world) {
 	a := w.master()
 	file := slices.Clone(a.redis.log)
-	dir := maps.Clone(a.dir)
+	dir := maps.Clone(a.dir.files)
 	w.pass(20_000, 30_000)
 	w.cutPower()
-	a.dir = dir
+	a.dir.files = dir
 	a.redis.disk = file
 	a.redis.damaged = true
+	if w.chance(50) {
+		w.reasons = []reason{damaged}
+		w.returnAlone(a)
+		w.reasons = nil
+	}
+}
+
+// stopAfterHalfCommand stops the group in an orderly way, after a cut that has left an incomplete
+// command in each file. The agents have been restarted in between.
+func stopAfterHalfCommand(w *world) {
+	w.cutPower()
+	for _, r := range w.redis {
+		r.halfCommand = 1
+	}
+	w.powerOn()
+	w.pass(11_000, 12_000)
+	for _, a := range w.agents {
+		a.recorder = position.Open(a.name, a.dir)
+	}
+	w.pass(3000, 5000)
+	w.expectAll()
+	w.allowed = nil
+	w.stopAtOnce()
 }
 
 func breakReplication(w *world) { w.anyReplica().redis.cut = true }
@@ -228,7 +257,7 @@ func (h byHand) promote(w *world) {
 		w.finish(a)
 	}
 	if !h.keepsRecord {
-		delete(a.dir, position.RecordFile)
+		delete(a.dir.files, position.RecordFile)
 	}
 	w.promote(a.redis)
 	a.redis.allowWrites()

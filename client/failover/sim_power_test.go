@@ -18,6 +18,7 @@ func (w *world) start(a *simAgent) {
 	a.up = true
 	a.started = false
 	a.session = ""
+	a.dir.flush() // the previous agent keeps the directory locked until then
 	a.recorder = position.Open(a.name, a.dir)
 	a.floor = a.keptFloor
 }
@@ -131,6 +132,10 @@ func (w *world) stopStoreLast() {
 // powerOff ends a host. Unless the world is lossless, its file may lose the last second.
 func (w *world) powerOff(a *simAgent) {
 	w.stop(a)
+	torn := a.dir.cut()
+	if torn || a.redis.fault.delay() > 0 {
+		a.redis.damaged = true // its record is lost, or its file may lose more than a second
+	}
 	if !a.redis.up {
 		return
 	}

@@ -46,12 +46,13 @@ const (
 	noRecentData reason = "No running server has recent data"
 	unsettled    reason = "The servers stopped before their files were recorded"
 	damaged      reason = "A file was shortened or replaced"
+	badDisk      reason = "A disk was full, slow or stalled"
 	bypassed     reason = "Doozer has missed a promotion"
 	syncMode     reason = "`sync` is set"
 	noHistory    reason = "Doozer knows no master"
 )
 
-var allReasons = []reason{noRecentData, unsettled, damaged, bypassed, syncMode, noHistory}
+var allReasons = []reason{noRecentData, unsettled, damaged, badDisk, bypassed, syncMode, noHistory}
 
 func TestManualNamesEachWait(t *testing.T) {
 	page, err := os.ReadFile("../../docs/reference/redis.md")
@@ -127,6 +128,8 @@ func (w *world) holds(why reason, servers []*simRedis) bool {
 		return some(func(r *simRedis) bool { return r.fromFile() && r.watched < settleTime })
 	case damaged:
 		return some(func(r *simRedis) bool { return r.damaged })
+	case badDisk:
+		return !some(func(r *simRedis) bool { return !w.badDisks[r] && w.isRecent(r) })
 	case bypassed:
 		return some(func(r *simRedis) bool { return r.promoted || !r.fromFile() && len(r.log) > 0 && !w.histories[r.replid] })
 	case syncMode:
@@ -205,7 +208,7 @@ func (w *world) judgeSave(a *simAgent, v *View) {
 	case v.Ahead(&a.own) != nil, r.unaware:
 		w.report(listedCopy, "%s", a.name)
 	default:
-		w.report(needlessCopy, "%s, with %+v after %+v", a.name, a.dir, v.History)
+		w.report(needlessCopy, "%s, with %+v after %+v", a.name, a.dir.files, v.History)
 	}
 }
 

@@ -97,5 +97,8 @@ func (a *Agent) finish(ctx context.Context) {
 	}
 	a.floor.stopped = v.Epoch
 	a.floor.update(ctx, &v, &a.state.own, true)
-	a.floor.record() // the store may have shut down first
+	// The store may have shut down first.
+	if err := a.floor.record(); err != nil {
+		a.log.Warn("recording the position of the master failed", "err", err)
+	}
 }

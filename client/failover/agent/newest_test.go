@@ -12,6 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/internal/position"
 	"github.com/doozer-store/doozer/client/session"
 )
 
@@ -117,7 +118,7 @@ func (g *group) awaitFloor(n *node) {
 	m.redis.Do("SET", "probe", "x")
 	n.until("the floor has risen", func() bool {
 		if n != m {
-			return readJSON[failover.Held](n.agent.floor.file()).Offset >= at
+			return position.Load[failover.Held](openRecords(n.cfg.Dir), floorFile).Offset >= at
 		}
 		v := g.f.View()
 		its, _ := v.Node(m.name)

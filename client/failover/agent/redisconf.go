@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/internal/stall"
 )
 
 // fenceCheck checks that Redis will reject writes after a restart, until its agent
@@ -20,6 +21,26 @@ type fenceCheck struct {
 	readAt  time.Time // when the configuration file was last read
 	readErr string    // why it could not be read completely
 	warning string    // what has to be changed in it
+	conf    stall.Reader[confResult]
+}
+
+// confResult is the result of readRedisConf.
+type confResult struct {
+	redisConf
+	err error
+}
+
+// read reads the configuration file. ok is false if its disk is too slow for a node that has
+// joined. Before that, the loop has nothing else to do.
+func (f *fenceCheck) read(file string, joined bool) (c confResult, ok bool) {
+	read := func() confResult {
+		c, err := readRedisConf(file)
+		return confResult{c, err}
+	}
+	if !joined {
+		return read(), true
+	}
+	return f.conf.Read(read)
 }
 
 // check reads the configuration file of Redis, which decides what Redis does after a
@@ -36,7 +57,11 @@ func (f *fenceCheck) check(ctx context.Context, v *failover.View, joined bool) s
 		}
 		return ""
 	}
-	c, err := readRedisConf(file)
+	c, ok := f.read(file, joined)
+	if !ok {
+		return ""
+	}
+	err := c.err
 	if text := fmt.Sprint(err); text != f.readErr {
 		f.readErr = text
 		if err != nil {
@@ -78,15 +103,15 @@ func (f *fenceCheck) check(ctx context.Context, v *failover.View, joined bool) s
 // true if Redis is fenced now and has not executed REPLICAOF since its start. The
 // result is stored on disk, because the agent itself executes REPLICAOF later.
 func (f *fenceCheck) startedFenced(ctx context.Context) bool {
-	path := filepath.Join(f.cfg.Dir, "fenced")
-	if text, err := os.ReadFile(path); err == nil && string(text) == f.state.own.RunID {
+	file := f.records[fencedFile]
+	if string(file.Stored()) == f.state.own.RunID {
 		return true
 	}
 	stats, err := f.redis.info(ctx, "commandstats")
 	if err != nil || !f.state.own.Fenced || stats.done("replicaof") || stats.done("slaveof") || len(stats) == 0 {
 		return false
 	}
-	if err := writeFile(path, []byte(f.state.own.RunID)); err != nil {
+	if err := file.Store([]byte(f.state.own.RunID)); err != nil {
 		f.log.Warn("can't record that Redis started fenced", "err", err)
 	}
 	return true

@@ -1,9 +1,8 @@
 package agent
 
 import (
-	"path/filepath"
-
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/internal/position"
 )
 
 // unsoundNote is the note of a replica that has dropped writes.
@@ -18,9 +17,8 @@ const inheritedWarning = "it may have dropped writes before its agent began to c
 // that it can't execute, but advances its offset. Only a full copy repairs that: after a restart
 // with an RDB file, it continues with the same data. Only the loop uses it.
 type soundness struct {
-	path  string
-	now   soundnessRecord
-	saved soundnessRecord // contents of the file
+	records records
+	now     soundnessRecord
 	// unrecorded is the error that keeps now out of the file.
 	unrecorded error
 }
@@ -42,24 +40,15 @@ type soundnessRecord struct {
 	Copying bool `json:"copying,omitempty"`
 }
 
-func openSoundness(dir string) *soundness {
-	path := filepath.Join(dir, "soundness.json")
-	r := readJSON[soundnessRecord](path)
-	return &soundness{path: path, now: r, saved: r}
+func openSoundness(r records) *soundness {
+	return &soundness{records: r, now: position.Load[soundnessRecord](r, soundnessFile)}
 }
 
 // update is called with each INFO. leads reports that the process is the group's master, whose
 // data is right by definition.
 func (s *soundness) update(in info, leads bool) {
 	s.now = s.now.next(in, leads)
-	if s.now == s.saved {
-		s.unrecorded = nil
-		return
-	}
-	s.unrecorded = writeJSON(s.path, s.now)
-	if s.unrecorded == nil {
-		s.saved = s.now
-	}
+	s.unrecorded = s.records.Store(soundnessFile, s.now)
 }
 
 // next returns the record that follows r.

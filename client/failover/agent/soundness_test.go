@@ -45,15 +45,22 @@ func TestSoundness(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		in := parseInfo(names.Replace("run_id:first role:slave offset:50 start:1 length:50 repl_backlog_size:1000 " + link))
-		openSoundness(dir).update(in, false)
+		updateSoundness(dir, in)
 		for _, step := range tt.steps {
 			maps.Copy(in, parseInfo(names.Replace(step)))
-			openSoundness(dir).update(in, false)
+			updateSoundness(dir, in)
 		}
-		if got := openSoundness(dir).now; got.Unsound != tt.unsound {
+		if got := openSoundness(openRecords(dir)).now; got.Unsound != tt.unsound {
 			t.Errorf("%s: %+v", tt.name, got)
 		}
 	}
+}
+
+// updateSoundness passes an INFO to a new agent.
+func updateSoundness(dir string, in info) {
+	r := openRecords(dir)
+	openSoundness(r).update(in, false)
+	r.wait()
 }
 
 // An agent finds a replica that has had errors, as after an upgrade from 0.3.0.
@@ -70,9 +77,9 @@ func TestInheritedErrors(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		for n := range strings.FieldsSeq(tt.errors) {
-			openSoundness(dir).update(parseInfo("run_id:first\nrole:slave\nunexpected_error_replies:"+n), false)
+			updateSoundness(dir, parseInfo("run_id:first\nrole:slave\nunexpected_error_replies:"+n))
 		}
-		s := openSoundness(dir)
+		s := openSoundness(openRecords(dir))
 		var stat failover.Stat
 		s.publish(&stat)
 		if (s.warning() != "") != tt.warning || (stat.Unsound != "") != tt.unsound || !stat.CountsErrors {

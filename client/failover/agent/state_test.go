@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"io"
 	"net"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client/failover/internal/position"
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/client/failover/replica"
+	"github.com/doozer-store/doozer/internal/stall"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
 
@@ -23,7 +23,7 @@ func TestBytesBeforeALinkFails(t *testing.T) {
 		}
 	}
 	for offset, want := range map[string]bool{"85": false, "1": true} {
-		c := fullCopy{file: filepath.Join(t.TempDir(), "copy")}
+		c := fullCopy{file: stall.NewFile(nil, func([]byte) error { return nil })}
 		if got := c.incomplete(replica("down", offset, "9000"), replica("up", "85", "300")); got != want {
 			t.Errorf("with slave_repl_offset %s, incomplete is %t", offset, got)
 		}
@@ -99,7 +99,8 @@ func TestUnloadableCopy(t *testing.T) {
 	dir := t.TempDir()
 	open := func() *state {
 		e := testEnv(t, replica.Target{Addr: r.Addr})
-		e.cfg.Dir = dir
+		e.records = openRecords(dir)
+		defer e.records.wait()
 		a := newState(e)
 		if err := a.reread(t.Context(), v); err != nil {
 			t.Fatal(err)

@@ -198,10 +198,12 @@ func TestFence(t *testing.T) {
 		t.Error("a fence on the command line is not seen")
 	}
 	s.Master()
+	a.records.wait()
+	a.records = openRecords(a.cfg.Dir)
 	if !a.startedFenced(t.Context()) {
 		t.Error("the fence was forgotten")
 	}
-	a.cfg.Dir = t.TempDir()
+	a.records = openRecords(t.TempDir())
 	if a.startedFenced(t.Context()) {
 		t.Error("a master was started fenced")
 	}

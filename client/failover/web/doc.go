@@ -10,7 +10,7 @@
 //	                    10kB, 5MB, 1GB) or as a time (500ms, 2s)
 //	/read?lag=LIMIT     200: this Redis is the master, or /replica?lag=LIMIT is 200
 //	/health             200: Redis is up and accepts its agent's password, and the agent
-//	                    has a session and a fresh view
+//	                    has a session, a fresh view and disks that respond
 //	/metrics            metrics for Prometheus
 //
 // If one port serves several groups (Config.Groups), all paths except /metrics need

@@ -75,6 +75,7 @@ func TestChecks(t *testing.T) {
 		{"a replica", both(), "n2", replica},
 		{"the master, stale", stale, "n1", ""},
 		{"a replica, stale", stale, "n2", ""},
+		{"a master whose disk stalls", both(func(v *failover.View) { v.Nodes[0].Stat.Stalled = true }), "n1", "/primary /read"},
 		{"the old master in an election", electing, "n1", "/health"},
 		{"a replica in an election", electing, "n2", timely},
 		{"the master during a switch", switching, "n1", "/primary /read /health"},

@@ -2,7 +2,8 @@ package position
 
 import "github.com/doozer-store/doozer/client/failover"
 
-const originFile = "origin.json"
+// OriginFile is the name of the file with the origin of a replication history.
+const OriginFile = "origin.json"
 
 // origin says where a replication history began: before the offset Second, ReplID is the
 // same as ReplID2.
@@ -16,13 +17,9 @@ type origin struct {
 // lacks it if it loses its majority during a switch. An RDB file has only the new ID, so an
 // operator would have to compare it with the others.
 func (r *Recorder) UpdateOrigin(v *failover.View, o *failover.Own) error {
-	next := origin{ReplID: o.ReplID, ReplID2: o.ReplID2, Second: o.Second}
-	if o.ReplID2 == "" || o.ReplID == v.Register.ReplID || next == r.origin {
+	if o.ReplID2 == "" || o.ReplID == v.Register.ReplID {
 		return nil
 	}
-	if err := r.dir.Store(originFile, next); err != nil {
-		return err
-	}
-	r.origin = next
-	return nil
+	r.origin = origin{ReplID: o.ReplID, ReplID2: o.ReplID2, Second: o.Second}
+	return r.dir.Store(OriginFile, r.origin)
 }

@@ -222,7 +222,9 @@ func (f *agentFlags) config(p place, log *slog.Logger) (cfg agent.Config, err er
 		return cfg, err
 	}
 	if f.sentinelTLS.any() {
-		cfg.SentinelTLS = f.sentinelTLS.peers()
+		if cfg.SentinelTLS, err = f.sentinelTLS.peers(log); err != nil {
+			return cfg, err
+		}
 	}
 	if f.tls {
 		if cfg.TLS, err = f.tlsFiles.client(log); err != nil {
@@ -236,14 +238,13 @@ func (f *agentFlags) config(p place, log *slog.Logger) (cfg agent.Config, err er
 // agents. Their certificates need not be verified, because agents sign their
 // messages and send no secrets. An agent presents its own certificate, since the
 // ports may require one.
-func (f tlsFiles) peers() *tls.Config {
-	return &tls.Config{
-		MinVersion: tls.VersionTLS12, InsecureSkipVerify: true,
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			pair, err := readKeyPair(f.cert, f.key)
-			return &pair, err
-		},
+func (f tlsFiles) peers(log *slog.Logger) (*tls.Config, error) {
+	cfg, err := tlsFiles{cert: f.cert, key: f.key}.client(log)
+	if err != nil {
+		return nil, err
 	}
+	cfg.InsecureSkipVerify = true
+	return cfg, nil
 }
 
 // listen opens all ports. If one can't be opened, it closes the others.

@@ -5,32 +5,37 @@ import (
 	"crypto/x509"
 	"log/slog"
 	"strings"
-	"sync"
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/stall"
 	"github.com/doozer-store/doozer/internal/usertext"
 	"github.com/doozer-store/doozer/internal/wholefile"
 )
 
 // reloading returns a function that calls read each time, so that the file can
-// change while the agent runs. If read fails, the function returns the last good
-// value. reloading itself returns an error if the first read fails.
+// change while the agent runs. If read fails or its disk stalls, the function returns
+// the last good value. reloading itself returns an error if the first read fails.
 func reloading[T any](log *slog.Logger, file string, read func() (T, error)) (func() T, error) {
-	last, err := read()
+	first, err := read()
 	if err != nil {
 		return nil, err
 	}
-	var mu sync.Mutex // guards last
-	return func() T {
+	var reader stall.Reader[T]
+	last := first // only the reads of reader use it, which don't overlap
+	reread := func() T {
 		value, err := read()
-		mu.Lock()
-		defer mu.Unlock()
-		if err == nil {
-			last = value
-		} else {
+		if err != nil {
 			log.Warn("can't read a file; keeping its previous contents", "file", file, "err", err)
+			return last
 		}
-		return last
+		last = value
+		return value
+	}
+	return func() T {
+		if value, ok := reader.Read(reread); ok {
+			return value
+		}
+		return first
 	}, nil
 }
 
