@@ -15,6 +15,7 @@ import (
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 )
 
@@ -143,6 +144,54 @@ func TestRealHangup(t *testing.T) {
 	first.Signal(syscall.SIGHUP)
 	if status := first.Status(t); status != 128+int(syscall.SIGHUP) {
 		t.Errorf("holder: status %d, stderr %q", status, &first.Stderr)
+	}
+}
+
+// TestRealOtherUser stops a script whose job doozer may not signal, as under sudo. Doozer
+// names the job, and keeps the lock beyond the grace until the job has exited.
+func TestRealOtherUser(t *testing.T) {
+	t.Parallel()
+	need.Linux(t, "capabilities")
+	need.Program(t, "setpriv")
+	if os.Getuid() != 0 {
+		t.Skip("only root can start a process of another user")
+	}
+	c := clitest.StartReal(t, 1)
+	script := `setpriv --reuid 65534 sh -c 'echo job $$; read line'; true`
+	doozer := clitest.Command(t, "-a", c.URI(), "lock", "--ttl", "10m", "--grace", "10ms", "x", "--", "sh", "-c", script)
+	cmd := exec.Command("setpriv", append([]string{"--bounding-set", "-kill", "--inh-caps", "-kill"}, doozer.Args...)...)
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	cmd.Stdout, cmd.Stderr = log, log
+	input, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer input.Close()
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	says := func(what string) (text []byte) {
+		clitest.Until(c, "it says "+what, func() (bool, string) {
+			text, _ = os.ReadFile(log.Name())
+			return strings.Contains(string(text), what), string(text)
+		})
+		return text
+	}
+	job := strings.Fields(string(says("job ")))[1]
+	cmd.Process.Signal(syscall.SIGTERM)
+	says("can't signal process " + job + " (sh), which runs as another user")
+	says("waiting for process " + job)
+	if inv := program.Do(c.URI(), "", "lock", "-w", "0", "x", "--", "true"); inv.Status != cli.StatusNotAcquired {
+		t.Errorf("the next holder: status %d, stderr %q", inv.Status, &inv.Stderr)
+	}
+	input.Close()
+	cmd.Wait()
+	if status := cmd.ProcessState.ExitCode(); status != 128+int(syscall.SIGTERM) {
+		t.Errorf("status %d", status)
 	}
 }
 

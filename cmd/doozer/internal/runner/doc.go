@@ -7,10 +7,13 @@
 // runs under a lock, the guard stops it before another client can acquire the lock,
 // even if doozer is suspended or killed.
 //
+// A command ends when its first process exits. If a signal has caused that, the guard
+// also waits for the command's other programs, except daemons: see programs.go.
+//
 // # Goroutines
 //
 // One goroutine reads the reports of the guard. It stops when the guard exits, and
 // Guard.Close waits for that. In the guard process, the goroutine of watchdog.run
-// owns all state. One goroutine reads orders for it, another starts the command and
-// waits for it, and two copy the command's output if doozer needs its last lines.
+// owns all state, starts processes and reaps them. One goroutine reads orders for it,
+// and two copy the command's output if doozer needs its last lines.
 package runner

@@ -15,29 +15,30 @@ import (
 // The system calls in this file are the same on all Unix systems. Only Linux can also
 // find a command's orphans, and kill a command whose guard has exited.
 
-// reap waits for the process pid, and reaps orphans in the meantime. If a
-// foreground command is stopped from the terminal, reap continues it: doozer itself
-// keeps running, so the shell would not notice the stop, and the lock would be
-// lost.
-func reap(pid int, foreground bool) Exit {
-	for {
-		var ws unix.WaitStatus
-		got, err := unix.Wait4(-1, &ws, unix.WUNTRACED, nil)
-		switch {
-		case err == unix.EINTR:
-		case err != nil:
-			return Exit{Status: cli.StatusError}
-		case got != pid:
-		case ws.Stopped():
-			if foreground && ws.StopSignal() == unix.SIGTSTP {
-				syscall.Kill(-pid, syscall.SIGCONT)
-			}
-		case ws.Signaled():
-			return Exit{Status: 128 + int(ws.Signal()), Signal: ws.Signal()}
-		case ws.Exited():
-			return Exit{Status: ws.ExitStatus()}
-		}
+// exitOf returns the Exit of a process that has exited or was killed.
+func exitOf(ws unix.WaitStatus) Exit {
+	if ws.Signaled() {
+		return Exit{Status: 128 + int(ws.Signal()), Signal: ws.Signal()}
 	}
+	return Exit{Status: ws.ExitStatus()}
+}
+
+// send sends sig to a process, or to a group if pid is negative. After SIGTERM it also
+// sends SIGCONT, because a stopped process can't react to SIGTERM.
+func send(pid int, sig syscall.Signal) {
+	syscall.Kill(pid, sig)
+	if sig == syscall.SIGTERM {
+		syscall.Kill(pid, syscall.SIGCONT)
+	}
+}
+
+// groupOf returns the process group of a process, or 0 if it is gone.
+func groupOf(pid int) int {
+	group, err := unix.Getpgid(pid)
+	if err != nil {
+		return 0
+	}
+	return group
 }
 
 // endDescendants kills all children except spared, including orphaned descendants,

@@ -64,8 +64,8 @@ type Job struct {
 
 // Exit describes the end of a command.
 type Exit struct {
-	// Status is the exit status, or 128 plus the number of the signal that killed
-	// the command.
+	// Status is the exit status of the command's first process, or 128 plus the number
+	// of the signal that killed it.
 	Status int
 	Signal syscall.Signal // 0 if no signal killed the command
 	// Lost is set if the guard stopped the command because its Hold was about to

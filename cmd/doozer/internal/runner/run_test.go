@@ -152,6 +152,108 @@ func TestStop(t *testing.T) {
 	}
 }
 
+// awaitFile waits until a command has written a line to a file, and returns the line.
+func awaitFile(path string) string {
+	for {
+		text, _ := os.ReadFile(path)
+		if line, ok := strings.CutSuffix(string(text), "\n"); ok {
+			return line
+		}
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// A command gets all of its grace, also beyond the deadline at the time of SIGTERM.
+func TestGraceOutlastsDeadline(t *testing.T) {
+	t.Parallel()
+	g, _, _ := start(t)
+	ready := filepath.Join(t.TempDir(), "ready")
+	hold := rolling(3 * time.Second)
+	job := Job{Command: shell(t, "trap '' TERM; echo >"+ready+"; sleep 100"), Hold: &hold, TTL: time.Second}
+	job.Grace = 3 * time.Second
+	var stopped time.Duration
+	job.Started = func(int) {
+		awaitFile(ready)
+		stopped = session.BootTime()
+		g.sendOrder(order{Stop: true})
+		hold = rolling(time.Hour)
+		g.Extend()
+	}
+	exit, err := g.Run(job)
+	if got := session.BootTime() - stopped; err != nil || exit.Signal != syscall.SIGKILL || got < job.Grace {
+		t.Errorf("%+v, %v after %v; want SIGKILL after %v", exit, err, got, job.Grace)
+	}
+}
+
+// The guard neither waits for a daemon nor kills it.
+func TestDaemons(t *testing.T) {
+	need.Linux(t, "/proc")
+	need.Program(t, "setsid")
+	g, _, _ := start(t)
+	const (
+		daemon = `sh -c 'echo $$ >"$DIR/pid"; exec sleep 100' >/dev/null 2>&1 & `
+		ready  = `until [ -s "$DIR/pid" ]; do sleep 0.01; done; echo >"$DIR/ready"; `
+		idle   = `while :; do sleep 0.01; done`
+	)
+	for _, c := range []struct {
+		name, script string
+		signal       syscall.Signal
+	}{
+		{"normal exit", daemon + ready + "exit 3", 0},
+		{"setsid", "setsid " + daemon + ready + idle, syscall.SIGTERM},
+		{"nohup", "nohup " + daemon + ready + idle, syscall.SIGQUIT},
+		{"started by a trap", "leave() { " + daemon + `exit; }; trap leave TERM; echo >"$DIR/ready"; ` + idle, syscall.SIGTERM},
+	} {
+		dir := t.TempDir()
+		signals := make(chan os.Signal, 1)
+		job := Job{Command: shell(t, "ulimit -c 0; "+c.script), Signals: signals}
+		job.Env = []string{"DIR=" + dir}
+		job.Started = func(int) {
+			awaitFile(filepath.Join(dir, "ready"))
+			signals <- c.signal // 0 sends nothing
+		}
+		if _, err := g.Run(job); err != nil {
+			t.Fatal(err)
+		}
+		pid, err := strconv.Atoi(awaitFile(filepath.Join(dir, "pid")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
+			t.Errorf("%s: the daemon has not outlived the command: %v", c.name, err)
+		}
+	}
+}
+
+// A program that survives the signal of its script is named, and still stops with the Hold.
+func TestSurvivorIsNamed(t *testing.T) {
+	t.Parallel()
+	need.Linux(t, "/proc")
+	g, _, _ := start(t)
+	ready := filepath.Join(t.TempDir(), "ready")
+	signals := make(chan os.Signal, 1)
+	lost := make(chan struct{})
+	var warning string
+	g.warn = func(text string) {
+		warning = text
+		close(lost)
+	}
+	exit, err := g.Run(Job{
+		Command: shell(t, `sh -c 'trap : USR1; echo $$ >`+ready+`; while :; do sleep 0.1; done'; true`),
+		Hold:    rolling(time.Hour), TTL: time.Hour, Lost: lost, Signals: signals,
+		Started: func(int) {
+			awaitFile(ready)
+			signals <- syscall.SIGUSR1
+		},
+	})
+	if err != nil || !exit.Lost || exit.Signal != syscall.SIGUSR1 {
+		t.Errorf("%+v, %v; want a loss, and the signal that has ended the script", exit, err)
+	}
+	if want := "waiting for process " + awaitFile(ready) + " (sh)"; !strings.Contains(warning, want) {
+		t.Errorf("warning %q, want %q", warning, want)
+	}
+}
+
 // If the guard is suspended, doozer kills the command at the deadline. The guard still
 // reports that the Hold was lost.
 func TestGuardSuspended(t *testing.T) {
