@@ -17,5 +17,9 @@
 // in a secured and an open cluster. It adds programs with bad habits, and keys with a limit. It
 // also checks that the judge catches deliberate bugs.
 //
+// TestCommands uses real processes and real time instead. Its programs are servers that doozer
+// starts directly, or through a plain start script, a trap, a pipeline, timeout or make. It crosses
+// these with the ways in which a command ends.
+//
 // DOOZER_TEST_SEED repeats the settings of a run, but not the order of its goroutines.
 package lockcheck
