@@ -32,7 +32,9 @@ func (w *world) etcdKeys() {
 	for _, key := range []string{"/配置/限制", "vault/Über", "/<img src=x>\n\xff\u202e", "/" + strings.Repeat("长", 26) + "折叠"} {
 		w.putAsAnn(c, key, "1")
 	}
+	w.putAsAnn(c, "/db-password", "old")
 	w.putAsAnn(c, "/tls.pem", "private")
+	w.putAsAnn(c, "/db-password", "new")
 	w.set("/etcd/forged=", "1", client.Message("etcd v1 by ann"))
 
 	w.open(w.url + "#token=bob")
@@ -40,7 +42,8 @@ func (w *world) etcdKeys() {
 	w.click(".views a", "Changes")
 	w.putAsAnn(c, "/配置/限制", "2")
 	w.shows(".change", "ann changed /app/limit10 → 20", "ann changed /配置/限制1 → 2", "ann created vault/Über",
-		`/<img src=x>U+000A\xffU+202E`, "/tls.pemvalue hidden", "admin created /forgedetcd by ann")
+		`/<img src=x>U+000A\xffU+202E`, "ann created /tls.pemvalue hidden", "ann changed /db-passwordvalue hidden",
+		"admin created /forgedetcd by ann")
 	w.until("!document.querySelector('#main img')")
 	w.screenshots("etcd-changes")
 	w.click(".change a.path", "/配置/限制")

@@ -17,7 +17,7 @@ import { sidesOf } from './versions.js'
 /** @import { Child } from '../types/elements.js' */
 /** @import { Summary } from './summary.js' */
 
-/** @typedef {{ created?: boolean, failed?: boolean, summary?: Summary }} Detail */
+/** @typedef {{ isNew?: boolean, failed?: boolean, summary?: Summary }} Detail */
 
 const files = 3 // per card
 const largest = 64 << 10 // bytes of a value that a card summarizes
@@ -41,7 +41,7 @@ function detailOf(change, redraw) {
   details.set(key, detail)
   sidesOf(change)
     .then(
-      ({ before, after }) => Object.assign(detail, { created: !before, summary: summarize(before, after) }),
+      ({ before, after }) => Object.assign(detail, { isNew: !before, summary: summarize(before, after) }),
       () => Object.assign(detail, { failed: true, summary: size(change.len) }),
     )
     .then(redraw)
@@ -84,7 +84,7 @@ export function card(txn, repeats, redraw) {
   const { changes } = txn
   const shown = changes
     .slice(0, changes.length > files + 1 ? files : undefined)
-    .map((change) => ({ ...change, ...detailOf(change, redraw) }))
+    .map((change) => ({ ...change, isNew: change.created === change.rev, ...detailOf(change, redraw) }))
   const dir = common(changes.map((change) => change.path))
   /** @param {Change & Detail} change */
   const file = ({ path, del, summary }) =>
@@ -105,7 +105,7 @@ export function card(txn, repeats, redraw) {
       h(
         'p',
         null,
-        headline(txn, { created: shown.length === changes.length && shown.every((change) => change.created) }),
+        headline(txn, { created: shown.length === changes.length && shown.every((change) => change.isNew) }),
       ),
       txn.reason && prose(txn.reason, 'p.message'),
       h('div.files', null, shown.filter((change) => changes.length > 1 || change.summary).map(file)),

@@ -15,6 +15,7 @@ export interface RawEntry {
   kind?: string
   dir?: boolean
   rev: number
+  created?: number // the rev at which the file was created, if the node knows it
   len: number // bytes of a file, or entries of a directory
   time: string
   author: string
