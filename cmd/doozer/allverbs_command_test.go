@@ -66,11 +66,43 @@ func TestCommandIsNeverSkipped(t *testing.T) {
 	}
 }
 
-func wantUsageError(t *testing.T, line string) {
+// A line that asks for work never succeeds by printing the help or the version.
+func TestHelpIsNoSuccess(t *testing.T) {
+	eachCommand(func(cmd *cobra.Command) {
+		verb := strings.TrimPrefix(cmd.CommandPath(), "doozer")
+		for _, line := range []string{verb + " -h node1", "-h node1" + verb} {
+			if said := wantUsageError(t, line); !strings.Contains(said, "use -a") && !strings.Contains(said, "unknown") {
+				t.Errorf("doozer %s does not name -a: %s", line, said)
+			}
+		}
+		for _, rest := range []string{"-h node1 x", "x -h node1", "-h -a node1 x", "-hadmin1 x"} {
+			wantUsageError(t, verb+" "+rest)
+		}
+		if cmd.Flags().ShorthandLookup("v") == nil || !cmd.HasParent() {
+			wantUsageError(t, "-v"+verb+" x")
+			wantUsageError(t, "--version"+verb+" x")
+		}
+		for _, rest := range []string{"-h", "--help", "-a node1 -h", "--help -a node1"} {
+			if text := help(t, strings.Fields(verb+" "+rest)...); !strings.Contains(text, "Usage:") {
+				t.Errorf("doozer %s %s: %.40q", verb, rest, text)
+			}
+		}
+	})
+	wantUsageError(t, "ls -lh /")
+	for _, line := range []string{"-v", "--version", "-a node1 --version"} {
+		if got := help(t, strings.Fields(line)...); got != cli.ThisVersion().String()+"\n" {
+			t.Errorf("doozer %s: %q", line, got)
+		}
+	}
+}
+
+// wantUsageError returns the message of the error.
+func wantUsageError(t *testing.T, line string) string {
 	t.Helper()
 	var stdout, stderr strings.Builder
 	status := run(t.Context(), strings.Fields(line), nil, strings.NewReader(""), &stdout, &stderr)
 	if status != cli.StatusUsage || stdout.Len() > 0 || stderr.Len() == 0 {
 		t.Errorf("doozer %s: status %d, stdout %.40q, stderr %q", line, status, &stdout, &stderr)
 	}
+	return stderr.String()
 }

@@ -116,6 +116,30 @@ func TestVersionAndHelp(t *testing.T) {
 	}
 }
 
+// A line that asks for work never succeeds by printing the help or the version.
+func TestHelpIsNoSuccess(t *testing.T) {
+	want := map[string]int{"-v": 0, "--version": 0, "-h verify": 0, "-v --data-dir d": 2, "--data-dir d -v": 2}
+	verbs := []string{""}
+	for _, cmd := range new(program).rootCommand().Commands() {
+		verbs = append(verbs, cmd.Name())
+		want["-v "+cmd.Name()] = 2
+	}
+	for _, verb := range verbs {
+		want[verb+" -h"] = 0
+		want[verb+" --help x"] = 0
+		want[verb+" -h node1"] = 2
+		want[verb+" -h node1 x"] = 2
+		want["-h node1 "+verb] = 2
+	}
+	for line, wanted := range want {
+		var stdout, stderr output.Buffer
+		status := run(strings.Fields(line), nil, &stdout, &stderr, nil)
+		if status != wanted || (stdout.String() == "") != (status != 0) {
+			t.Errorf("doozerd %s: status %d, want %d; stdout %.40q, stderr %q", line, status, wanted, stdout.String(), stderr.String())
+		}
+	}
+}
+
 // TestServesUntilSignal runs a node that is configured only by the environment.
 func TestServesUntilSignal(t *testing.T) {
 	web := loopback.Addr(t)

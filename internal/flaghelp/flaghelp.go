@@ -1,4 +1,4 @@
-// Package flaghelp adjusts how both programs describe their flags.
+// Package flaghelp adjusts how both programs describe their flags, and when they print the help.
 package flaghelp
 
 import "github.com/spf13/pflag"
