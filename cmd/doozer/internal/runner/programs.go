@@ -25,7 +25,7 @@ type interruption struct {
 	// programs holds the processes of the command at that time.
 	programs []int
 	// missed holds those of them that have not got the signal. They get SIGTERM when
-	// their parent has exited, because nobody else can tell them to stop.
+	// their parent has exited, because the parent can no longer stop them.
 	missed []int
 }
 
@@ -33,7 +33,7 @@ type interruption struct {
 func (w *watchdog) noteSignal(sig syscall.Signal) {
 	programs := descendants(w.pid, w.earlier)
 	reached := func(pid int) bool {
-		// timeout(1) has a process group of its own. A script runs 'server &' with
+		// timeout(1) has its own process group. A script runs 'server &' with
 		// stdin from /dev/null, and makes it ignore Ctrl-C. A server in the foreground
 		// may ignore a signal because it is already shutting down.
 		deaf := ignores(pid, sig) && readsNull(pid)
@@ -68,8 +68,8 @@ func (w *watchdog) noteExit() {
 // command's first process. Their descendants follow when they become orphans.
 func (w *watchdog) remaining() []int {
 	in := &w.interrupted
-	// Only a process of another user, or one that hangs in the kernel, survives SIGKILL.
-	// To wait for it helps only while that keeps the Hold.
+	// A process survives SIGKILL if it belongs to another user, or hangs in the kernel.
+	// Waiting for it helps only as long as the Hold lasts.
 	holds := !w.start.Forever && !w.lost
 	if in.signal == 0 || w.killed && !holds {
 		return nil
@@ -130,8 +130,8 @@ func (w *watchdog) stopIfMissed(pid int) {
 	}
 }
 
-// warnIfDenied names one of pids that the guard may not signal, such as sudo. The result
-// of a signal to a group can't tell, because it succeeds if any member gets it.
+// warnIfDenied names one of pids that the guard may not signal, such as sudo. A signal
+// to the whole group would not fail, as long as one member gets it.
 func (w *watchdog) warnIfDenied(pids []int) {
 	i := slices.IndexFunc(pids, func(pid int) bool { return syscall.Kill(pid, 0) == syscall.EPERM })
 	if i >= 0 && !w.namedDenied {

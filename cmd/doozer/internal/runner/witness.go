@@ -7,7 +7,7 @@ import (
 
 // witness is an idle process in the command's process group. A signal to the group
 // kills it, and so the guard learns of signals that it has not sent: Ctrl-C, or the
-// SIGTERM of timeout(1). The command's own status can't tell, because a script with
+// SIGTERM of timeout(1). The command's status may not show them, because a script with
 // a trap exits normally.
 type witness struct {
 	pid   int      // 0 if none runs
