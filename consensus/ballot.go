@@ -13,6 +13,10 @@ import (
 // message is lost unnoticed, or if a node hangs in the middle of an election.
 const ballotTimeouts = 8
 
+// slowestVote limits the estimates of how long a vote takes. They come from measurements, which
+// may include an outage of any length.
+const slowestVote = 30 * time.Second
+
 // ballot keeps a node from interrupting an election that makes progress. An election
 // takes two syncs in a row: the candidate's, and then the voters'. On slow disks, a
 // timeout would start the next election before any could end.
@@ -24,6 +28,9 @@ const ballotTimeouts = 8
 // granted their pre-votes, and have not rejected it, campaigned or disconnected since. If
 // they are too few, other nodes may still vote for it, and get as much time as its own sync
 // took. So on fast disks, a split vote is repeated as quickly as without a ballot.
+//
+// A candidate with a fast disk can't know that it needs a slow one. If a vote arrives after it has
+// given up, it waits longer in its next campaigns: by twice the time that this vote took.
 //
 // A voter waits until its candidate campaigns again or disconnects.
 //
@@ -41,6 +48,12 @@ type ballot struct {
 	doubtful bool
 	// supporters lists the supporters of this node's latest campaign.
 	supporters []uint64
+	// votes lists the nodes that have voted for this one.
+	votes []uint64
+	// lateVote is the longest time that a late vote has taken since the last leader, or 0.
+	lateVote time.Duration
+	// extension is what lateVote adds to this ballot. A vote that is late for it doesn't reopen it.
+	extension time.Duration
 }
 
 // observe opens or closes the ballot. st is raft's new state, and c still has the old one.
@@ -57,7 +70,7 @@ func (b *ballot) observe(c *core, st *raft.BasicStatus) {
 	case vote == raft.None:
 		b.close()
 	default:
-		*b = ballot{term: term, candidate: vote, opened: c.now, supporters: b.supporters}
+		*b = ballot{term: term, candidate: vote, opened: c.now, supporters: b.supporters, lateVote: b.lateVote, extension: 2 * b.lateVote}
 		if vote == c.cfg.ID && c.leader != raft.None {
 			// A transfer has no pre-votes. The old leader may be stuck or about to exit.
 			b.supporters = slices.DeleteFunc(memberIDs(c.storage.confState()), func(id uint64) bool {
@@ -91,7 +104,7 @@ func (b *ballot) isOpen(c *core) bool {
 		return false
 	}
 	margin := ballotTimeouts * c.cfg.electionTimeout()
-	wait := b.syncTime + margin
+	wait := b.syncTime + margin + b.extension
 	if b.doubtful {
 		wait = min(b.syncTime, margin)
 	}
@@ -129,13 +142,26 @@ func (b *ballot) receive(c *core, m *raftpb.Message) {
 			b.supporters = append(b.supporters, from)
 		}
 	case raftpb.MsgVoteResp:
-		if m.GetReject() && m.GetTerm() == c.term {
-			b.withdraw(c, from)
+		if m.GetTerm() == b.term {
+			b.recordVote(c, m)
 		}
 	case raftpb.MsgPreVote:
-		if m.GetTerm() > c.term {
+		if m.GetTerm() > c.term && !slices.Contains(b.votes, from) { // a vote still counts
 			b.withdraw(c, from)
 		}
+	}
+}
+
+// recordVote records a response to this node's request for votes in the ballot's term.
+func (b *ballot) recordVote(c *core, m *raftpb.Message) {
+	hasExpired := !b.opened.IsZero() && !b.isOpen(c)
+	if hasExpired {
+		b.lateVote = min(max(b.lateVote, c.now.Sub(b.opened)), slowestVote)
+	}
+	if m.GetReject() {
+		b.withdraw(c, m.GetFrom())
+	} else {
+		b.votes = append(b.votes, m.GetFrom())
 	}
 }
 
@@ -166,14 +192,17 @@ func (c *core) campaignTerm() uint64 {
 // likely if messages or syncs take longer than campaignStep.
 //
 // The node with the higher id yields: it ignores its own pre-votes for an election
-// timeout. It does so only once in a term, since its rival may be unable to win. Owned by
-// the core.
+// timeout. It does so only once in a term, since its rival may be unable to win.
+//
+// A voter with a slow disk grants both pre-votes much later, and at the same moment. So after a
+// late vote, the node yields for as long as such a vote may take, if its rival keeps asking.
+// Owned by the core.
 type tieBreaker struct {
 	// index and logTerm describe the end of the log in this node's latest request.
 	index, logTerm uint64
-	// term is the last term in which this node yielded, and until the end of that time.
-	term  uint64
-	until time.Time
+	// term is the last term in which this node yielded, and since and until limit that time.
+	term         uint64
+	since, until time.Time
 }
 
 // recordSent must see each message that raft sends at once.
@@ -186,12 +215,17 @@ func (t *tieBreaker) recordSent(m *raftpb.Message) {
 // receive makes this node yield if m is the request of a rival that goes first.
 func (t *tieBreaker) receive(c *core, m *raftpb.Message) {
 	rival := m.GetType() == raftpb.MsgPreVote && c.role == raft.StatePreCandidate && m.GetTerm() == c.term+1
-	if !rival || m.GetFrom() > c.cfg.ID || t.term == m.GetTerm() {
+	isEqual := m.GetIndex() == t.index && m.GetLogTerm() == t.logTerm
+	if !rival || !isEqual || m.GetFrom() > c.cfg.ID {
 		return
 	}
-	if m.GetIndex() == t.index && m.GetLogTerm() == t.logTerm {
+	if t.term != m.GetTerm() {
 		t.term = m.GetTerm()
+		t.since = c.now
 		t.until = c.now.Add(c.cfg.electionTimeout())
+	}
+	if c.now.Sub(t.since) < 2*c.ballot.lateVote {
+		t.until = c.now.Add(3 * c.cfg.electionTimeout()) // a rival asks again within two
 	}
 }
 

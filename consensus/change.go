@@ -105,7 +105,13 @@ func (c *core) applyConfChange(index uint64, cc raftpb.ConfChangeI) {
 // transferBeforeLeave transfers leadership away from a leader that will not vote
 // after the joint state. Raft proposes the entry that ends this state as soon as it
 // can, but not during a transfer.
+//
+// If commits are slow, the leader ends the joint state itself, and its successor waits for an
+// election timeout. An election in the joint state would wait longer, for the slow vote.
 func (c *core) transferBeforeLeave() {
+	if c.commitsAreSlow() {
+		return
+	}
 	if c.jointTransferTerm != c.term && !slices.Contains(c.storage.confState().GetVoters(), c.cfg.ID) {
 		c.jointTransferTerm = c.term
 		c.transfer()
@@ -169,8 +175,35 @@ func (c *core) transfer() uint64 {
 	}
 	if c.successor != 0 {
 		c.raw.TransferLeader(c.successor)
+		c.handover.begin(c)
 	}
 	return c.successor
+}
+
+// handoverCommits is the duration of a handover, as a multiple of the last commit's. The
+// successor needs one sync to catch up and one for its vote, and syncs vary.
+const handoverCommits = 4
+
+// handover keeps a leader from proposing entries while a successor with a slow disk takes over.
+// Raft does that only for an election timeout. After one more entry, the successor would lack a
+// part of the log, and could not win the election. Owned by the core.
+type handover struct {
+	// term and index describe the end of the log when the handover began.
+	term, index uint64
+	until       time.Time
+}
+
+// begin begins a handover if commits are slow. A repeated call doesn't prolong it, so a successor
+// that fails can't stop the writes for good.
+func (h *handover) begin(c *core) {
+	if c.commitsAreSlow() && h.index != c.lastIndex {
+		wait := handoverCommits * min(c.slowDisk.lastLatency(), slowestVote)
+		*h = handover{term: c.term, index: c.lastIndex, until: c.now.Add(wait)}
+	}
+}
+
+func (h *handover) isActive(c *core) bool {
+	return h.term == c.term && c.now.Before(h.until) && c.cfg.Transport.Connected(c.successor)
 }
 
 // bestSuccessor returns one of the connected voters, or 0. It prefers voters that responded

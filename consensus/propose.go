@@ -28,7 +28,7 @@ func (c *core) submit() bool {
 // proposeEntry proposes one entry of pending commands if the pipeline has room, or if
 // hurry is set.
 func (c *core) proposeEntry(hurry bool) bool {
-	if c.blocked || c.gathering || c.uncommittedChange() {
+	if c.blocked || c.gathering || c.uncommittedChange() || c.handover.isActive(c) {
 		return false
 	}
 	n, groups, size := c.nextEntry()

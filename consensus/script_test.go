@@ -66,7 +66,11 @@ type script struct {
 
 // runScript runs the commands of text, and returns it with their actual output.
 func runScript(t *testing.T, text string) string {
-	s := &script{lab: newLab(t, 3, nil), gone: map[uint64]bool{}, states: map[uint64]string{}, heard: map[uint64]uint64{}}
+	size := 3
+	if strings.Contains(text, "\nfive\n") {
+		size = 5
+	}
+	s := &script{lab: newLab(t, size, nil), gone: map[uint64]bool{}, states: map[uint64]string{}, heard: map[uint64]uint64{}}
 	s.began = s.now
 	s.skipChanges()
 	for line := range strings.Lines(text) {
@@ -90,6 +94,7 @@ func (s *script) do(command string, args []string) {
 			s.t.Fatal(err)
 		}
 		s.pass(d, command == "run")
+	case "five": // see runScript
 	case "settle":
 		s.settle()
 	case "deliver":

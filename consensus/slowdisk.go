@@ -67,6 +67,12 @@ func (s *slowDiskGuard) recordCommit(now time.Time, latency time.Duration) {
 	s.lastProposed = now.Add(-latency)
 }
 
+// lastLatency returns the time that the last commit took.
+func (s *slowDiskGuard) lastLatency() time.Duration { return s.lastCommit.Sub(s.lastProposed) }
+
+// commitsAreSlow reports whether this leader's last commit took an election timeout or longer.
+func (c *core) commitsAreSlow() bool { return c.slowDisk.lastLatency() >= c.cfg.electionTimeout() }
+
 // check transfers leadership if the followers have been ahead of the current write for an
 // election timeout, and the write has taken twice as long as any recent commit. The first
 // condition alone proves nothing: equal disks get out of step by up to a whole sync.
