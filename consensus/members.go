@@ -138,7 +138,7 @@ type Change struct {
 // and ErrStopped mean that nothing was done. After ErrUnknown, which is also
 // returned when ctx is done, call Members to see the outcome.
 func (n *Node) ChangeMembers(ctx context.Context, c Change) error {
-	index, err := n.inLoop(func(core *core) (uint64, error) { return core.change(c) })
+	index, err := n.Change(c)
 	if err != nil {
 		return err
 	}
@@ -165,6 +165,12 @@ func (n *Node) ChangeMembers(ctx context.Context, c Change) error {
 			return ErrUnknown
 		}
 	}
+}
+
+// Change is like ChangeMembers, but returns once c is in the leader's log, with its index
+// there. Members shows when the change is done.
+func (n *Node) Change(c Change) (index uint64, err error) {
+	return n.inLoop(func(core *core) (uint64, error) { return core.change(c) })
 }
 
 // ProposeConfChange proposes any membership change that raft supports. It returns

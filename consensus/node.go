@@ -288,6 +288,13 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 	}
 }
 
+// Transfer begins a transfer of leadership, which raft abandons after an election timeout. It
+// returns the id of the next leader, or 0 if no node can take over.
+func (n *Node) Transfer() (to uint64) {
+	to, _ = n.inLoop(func(c *core) (uint64, error) { return c.transfer(), nil }) // 0 if the node stops
+	return to
+}
+
 // Leader returns the leader's id, or 0 if it is unknown.
 func (n *Node) Leader() uint64 { return n.state.Load().leader }
 

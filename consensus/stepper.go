@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -71,6 +72,9 @@ func (s *Stepper) NextWake() time.Time { return s.core.nextWake() }
 // false if the queue is empty, or if another write is in progress. The data is
 // stored only by EndWrite. The node sees the time between the two calls as the
 // duration of the write.
+//
+// Messages that need no disk take no time, as in a Node. BeginWrite then releases their
+// responses itself, and returns false.
 func (s *Stepper) BeginWrite() bool {
 	if s.writing != nil || s.writes.len() == 0 {
 		return false
@@ -78,7 +82,19 @@ func (s *Stepper) BeginWrite() bool {
 	clearSignal(s.writes.signal)
 	s.writing = s.writes.popAll(nil)
 	s.writer.begin()
+	if !s.needsDisk() {
+		s.EndWrite()
+		return false
+	}
 	return true
+}
+
+// needsDisk reports whether the current write may store or sync something.
+func (s *Stepper) needsDisk() bool {
+	w := &s.writer
+	return w.unsynced || w.voteUnsynced || slices.ContainsFunc(s.writing, func(m *raftpb.Message) bool {
+		return len(m.GetEntries()) > 0 || !raft.IsEmptySnap(m.GetSnapshot()) || m.Term != nil && w.isNewVote(m)
+	})
 }
 
 // EndWrite completes the write that BeginWrite began, and releases its responses.
@@ -132,20 +148,6 @@ func (s *Stepper) Checkpoint() {
 		s.checkpoints.step(j)
 	default:
 	}
-}
-
-// Change proposes c and returns its index in the log, or an error of ChangeMembers.
-// Members shows when the change is done.
-func (s *Stepper) Change(c Change) (index uint64, err error) {
-	return s.inLoop(func(core *core) (uint64, error) { return core.change(c) })
-}
-
-// Transfer asks raft to transfer leadership. It returns the id of the next leader,
-// or 0 if no node can take over.
-func (s *Stepper) Transfer() (to uint64) {
-	s.post(func(c *core, _ time.Time) { to = c.transfer() })
-	s.Loop()
-	return to
 }
 
 // Stop stops the node.

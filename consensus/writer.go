@@ -124,8 +124,13 @@ func (w *writer) replaces(es []*raftpb.Entry) (bool, error) {
 	return es[0].GetIndex() <= last, err
 }
 
+// isNewVote reports whether the hard state in m has another term or vote than the last one.
+func (w *writer) isNewVote(m *raftpb.Message) bool {
+	return m.GetTerm() != w.hardState.GetTerm() || m.GetVote() != w.hardState.GetVote()
+}
+
 func (w *writer) setHardState(m *raftpb.Message) {
-	w.voteUnsynced = w.voteUnsynced || m.GetTerm() != w.hardState.GetTerm() || m.GetVote() != w.hardState.GetVote()
+	w.voteUnsynced = w.voteUnsynced || w.isNewVote(m)
 	w.hardState = &raftpb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}
 	w.hardStateDirty = true
 }

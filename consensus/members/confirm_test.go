@@ -46,13 +46,13 @@ func TestConfirm(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			l := &leader{v: view(c.cluster, c.size)}
 			s := l.step("abcdef")
-			if !s.Idle() || s.Probe == nil {
+			if !s.Idle() || s.ProbeID == 0 || !strings.Contains(s.Reason, "waits for a majority") {
 				t.Fatalf("no probe comes first: %+v", s)
 			}
-			s.Probe(10)
+			l.Probed(s.ProbeID, 10)
 			s = l.step("")
 			if c.needed != "" {
-				if !s.Idle() || s.Probe != nil || !strings.Contains(s.Reason, "waits for "+c.needed+" to") {
+				if !s.Idle() || s.ProbeID != 0 || !strings.Contains(s.Reason, "waits for "+c.needed+" to") {
 					t.Fatalf("it does not wait for %s: %+v", c.needed, s)
 				}
 				s = l.step(c.needed)
@@ -67,7 +67,7 @@ func TestConfirm(t *testing.T) {
 func TestStandbysNeedNoProbe(t *testing.T) {
 	for _, cluster := range []string{"a b c", "a b c | | d", "a b c | d~leave"} {
 		l := &leader{v: view(cluster, 3)}
-		if s := l.step(""); s.Probe != nil || show(s) != show(Next(l.v)) {
+		if s := l.step(""); s.ProbeID != 0 || show(s) != show(Next(l.v)) {
 			t.Errorf("%s: %+v", cluster, s)
 		}
 	}
@@ -79,6 +79,11 @@ func TestProbeCountsOnce(t *testing.T) {
 		"an attempt that failed": func(l *leader) { l.step("bc") },
 		"another plan":           func(l *leader) { l.v.Size = 1 },
 		"a needed voter's death": func(l *leader) { l.v.Nodes[2].Silent = timing.Lost },
+		"another step with the same nodes": func(l *leader) {
+			l.v.Nodes[3].Name = "f"
+			l.v.Nodes[3].ID = 6
+			l.v.Members.Voters = []uint64{1, 2, 3, 5, 6}
+		},
 		"a canceled request": func(l *leader) {
 			l.v.Size = 5
 			l.step("")
@@ -86,10 +91,23 @@ func TestProbeCountsOnce(t *testing.T) {
 		},
 	} {
 		l := &leader{v: view("a b c d~leave e~leave", 3)}
-		l.step("").Probe(10)
+		id := l.step("").ProbeID
+		l.Probed(id, 10)
 		event(l)
-		if s := l.step("bc"); s.Probe == nil {
+		if s := l.step("bc"); s.ProbeID == 0 {
 			t.Errorf("the probe still counts after %s: %+v", name, s)
 		}
+		l.Probed(id, 10)
+		if s := l.step("bc"); s.ProbeID == 0 {
+			t.Errorf("a probe counts that is applied after %s: %+v", name, s)
+		}
+	}
+}
+
+func TestProbeCallsProbed(t *testing.T) {
+	l := &leader{v: view("a b c~standby | d+", 3)}
+	l.step("").Probe(10)
+	if s := l.step("d"); s.Idle() {
+		t.Errorf("the probe doesn't count: %+v", s)
 	}
 }

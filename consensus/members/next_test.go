@@ -14,8 +14,8 @@ import (
 var timing = NewTiming(DefaultSwap)
 
 // view parses a cluster. "a b c | d e | f" are voters, standbys and admitted nodes.
-// A node is its name with marks: ! is silent for 6 minutes, ? for 3 seconds, + is
-// ready, ~leave, ~standby and ~voter are wishes, =a replaces the first node a. The
+// A node is its name with marks: ! is silent for 6 minutes, ? for 3 seconds, # is stuck,
+// + is ready, ~leave, ~standby and ~voter are wishes, =a replaces the first node a. The
 // first voter leads. Ids are assigned in order: 1, 2, ...
 func view(text string, size int) View {
 	v := View{Self: 1, Size: size, Shown: true, SinceSwap: time.Hour, Timing: timing}
@@ -34,7 +34,10 @@ func view(text string, size int) View {
 					n.Replaces = o.ID
 				}
 			}
-			n.Name = strings.Trim(word, "!?+")
+			n.Name = strings.Trim(word, "!?+#")
+			if strings.Contains(word, "#") {
+				n.Stuck = time.Minute
+			}
 			n.Ready = ready
 			if strings.Contains(word, "!") {
 				n.Silent = 6 * time.Minute
@@ -104,6 +107,13 @@ func TestNext(t *testing.T) {
 		{"one swap in 5 minutes", "a b c! | d+", 3, "", "after the last", func(v *View) { v.SinceSwap = time.Minute }},
 		{"a live node that was replaced stays", "a b d | c+", 3, "", "", nil},
 		{"a dead standby stays", "a b c | d!", 3, "", "", nil},
+
+		{"dead voter, hung standby", "a b c! | d#", 3, "", "and the standby d stores no writes", nil},
+		{"grow, hung standby", "a b c | d+ e#", 5, "", "and e stores no writes", nil},
+		{"grow, too few even with a hung standby", "a b c | d#", 5, "", "start 2 more", nil},
+		{"remove a voter, hung standby", "a b c~leave | d#", 3, "", "but d stores no writes", nil},
+		{"swap for a hung standby", "a b c~standby | d+ e#+~voter", 3, "", "but e stores no writes", nil},
+		{"replaced by a hung node", "a b c! | c#=c", 3, "", "the new c stores no writes", nil},
 
 		{"replaced, catching up", "a b c! | c=c", 3, "", "the new c votes in place of the old one when", nil},
 		{"replaced", "a b c! | c=c+", 3, "promote4 demote3", "is gone", nil},
@@ -291,22 +301,22 @@ func apply(v *View, c consensus.Change) {
 
 func TestTracker(t *testing.T) {
 	var k Tracker
-	look := func(at time.Duration, term, last, match uint64, silent time.Duration) Node {
-		k.Look(at, consensus.Status{Term: term, Last: last, Members: []consensus.MemberStatus{{ID: 4, Match: match, Silent: silent}}}, timing)
+	look := func(at time.Duration, term, commit, match uint64, silent time.Duration) Node {
+		k.Look(at, consensus.Status{Term: term, Commit: commit, Last: commit + 1, Members: []consensus.MemberStatus{{ID: 4, Match: match, Silent: silent}}}, timing)
 		n := Node{ID: 4}
 		k.Fill(at, &n)
 		return n
 	}
 	s := time.Second
 	for _, c := range []struct {
-		at                time.Duration
-		term, last, match uint64
-		silent, since     time.Duration
-		ready             bool
+		at                  time.Duration
+		term, commit, match uint64
+		silent, since       time.Duration
+		ready               bool
 	}{
 		{100 * s, 7, 50, 0, 0, 0, false},
 		{105 * s, 7, 60, 40, 0, 5 * s, false},
-		{110 * s, 7, 70, 50, 0, 10 * s, true}, // it has stored the last index of 100 s
+		{110 * s, 7, 70, 50, 0, 10 * s, true}, // it has stored the commit index of 100 s
 		{115 * s, 7, 90, 50, 0, 15 * s, true},
 		{120 * s, 7, 90, 69, 0, 20 * s, false}, // it falls behind
 		{130 * s, 7, 90, 90, 0, 30 * s, true},
@@ -315,7 +325,7 @@ func TestTracker(t *testing.T) {
 		{141 * s, 7, 90, 90, 0, 41 * s, true},
 		{142 * s, 8, 90, 90, 0, 0, false}, // another election
 	} {
-		if n := look(c.at, c.term, c.last, c.match, c.silent); n.Since != c.since || n.Ready != c.ready {
+		if n := look(c.at, c.term, c.commit, c.match, c.silent); n.Since != c.since || n.Ready != c.ready {
 			t.Errorf("at %v: a member for %v, ready %v, want %v, %v", c.at, n.Since, n.Ready, c.since, c.ready)
 		}
 	}

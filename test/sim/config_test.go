@@ -60,8 +60,10 @@ type Wrong struct {
 	// DeafLeader makes the leader believe that all voters have been silent for an
 	// hour.
 	DeafLeader bool
-	// NoProbe makes the leader take each step without Tracker.Confirm.
+	// NoProbe drops the probes of the leader, which believes that all members have stored them.
 	NoProbe bool
+	// ShortDeadline lets the controller's writes fail after 5 s.
+	ShortDeadline bool
 	// NoRivals hides the nodes of other timelines from a node that asks them.
 	NoRivals bool
 	// NeverHeal keeps one node isolated after all other faults end.
@@ -94,6 +96,7 @@ type Result struct {
 	Checkpoints            int
 	Leaders                int // terms that had a leader
 	Changes                int // membership changes
+	SlowSwaps, SingleSwaps int // that the liveness mode demanded: beside a slow disk; of the only voter
 	Restores, Recoveries   int // new timelines
 	Superseded             int // nodes that exited because of a newer timeline
 	Damaged                int // disks
@@ -117,9 +120,11 @@ type settings struct {
 	// membersChange is set if nodes join and leave.
 	membersChange bool
 	// timing is the leader's for changes of members, and controlGap the longest time
-	// between two of its steps.
+	// until it notices a request.
 	timing     members.Timing
 	controlGap time.Duration
+	// slowDisk is set if the liveness mode gives a slow disk to a node that the majority needs.
+	slowDisk bool
 	// damageMajority is set if damage may hit more than a minority.
 	damageMajority bool
 	// stay is set if clients and watches stay at standbys. delays is set if their

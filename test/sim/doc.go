@@ -1,8 +1,8 @@
 // Package sim runs whole clusters in one goroutine, initially of 1, 3 or 5 nodes.
 // Each node has a simulated network, disk and clock, and a seed decides every
 // fault. The product's own code runs: store, consensus, the log, checkpoints and
-// snapshots, the watch hub, the streams and the exactly-once table.
-// consensus.Stepper and server.Stepper run this code step by step.
+// snapshots, the watch hub, the streams, the exactly-once table and the
+// controller. consensus.Stepper and server.Stepper run this code step by step.
 //
 // # Types
 //
@@ -17,8 +17,8 @@
 //     applied each entry. Everything else is compared with it. Its history is a
 //     twin of the store's, derived only from the commands. Its members are the
 //     cluster's members at each index.
-//   - control holds the operators' requests about members. The leader asks package
-//     members for the next step and takes it.
+//   - control holds the operators' requests about members. The leader's controller
+//     fulfills them.
 //   - timelines restores and recovers the cluster. Each restored timeline is another
 //     world, with its own nodes, clients and truth. site is a machine with a fixed
 //     address, which can have nodes of several timelines.
@@ -140,6 +140,11 @@
 //
 // After each round of commands, every healthy member must complete a write and a
 // read within serveLimit, which is 15 s. The idea comes from TigerBeetle's simulator.
+// At the end, a voter must give its vote to a healthy standby within swapLimit.
+//
+// In a third of the seeds, one node of the core has a slow disk for good, with syncs of up
+// to 2, 12 or 24 s. Both limits then grow by a number of these syncs. Some clusters have
+// only one voter.
 //
 // # Determinism
 //

@@ -254,7 +254,7 @@ func (p *probe) write() {
 	p.try++
 	cmd := store.Command{Kind: store.Write, Ops: []store.Op{{Path: fmt.Sprintf("/probe/%d", p.n.id), Value: []byte{byte(p.try)}}}}
 	p.n.exec(0, func() {
-		p.n.step.Propose(&consensus.Proposal{Data: cmd.Append(nil), Deadline: p.n.time().Add(400 * time.Millisecond), Done: func(result any, err error) {
+		p.n.step.Propose(&consensus.Proposal{Data: cmd.Append(nil), Deadline: p.n.time().Add(400*time.Millisecond + p.w.stalls(writeStalls)), Done: func(result any, err error) {
 			if err == nil && p.rev == 0 {
 				p.rev = result.(*store.Result).Rev
 			}

@@ -36,6 +36,8 @@ func (t *totals) add(r Result) {
 	s.Checkpoints += r.Checkpoints
 	s.Leaders += r.Leaders
 	s.Changes += r.Changes
+	s.SlowSwaps += r.SlowSwaps
+	s.SingleSwaps += r.SingleSwaps
 	s.Restores += r.Restores
 	s.Recoveries += r.Recoveries
 	s.Superseded += r.Superseded
@@ -66,6 +68,7 @@ func (t *totals) report(took, used time.Duration) string {
 	fmt.Fprintf(&b, "%d calls completed by standbys, %d heartbeats that could wait\n", s.AtStandbys, s.Delayed)
 	fmt.Fprintf(&b, "%d rewrites of volatile files forgotten, %d of them left out of watches that resumed\n", s.Forgotten, s.LeftOut)
 	fmt.Fprintf(&b, "%d raises of the level, %d forgets\n", s.Raises, s.Forgets)
+	fmt.Fprintf(&b, "%d swaps beside a slow disk, %d of the only voter\n", s.SlowSwaps, s.SingleSwaps)
 	fmt.Fprintf(&b, "%d restores and %d recoveries; %d nodes exited because of a newer timeline\n", s.Restores, s.Recoveries, s.Superseded)
 	fmt.Fprintf(&b, "%d disks damaged, %d more spared because no trace would remain\n", s.Damaged, s.Traceless)
 	fmt.Fprintf(&b, "%d logs repaired, %d rejoins; %d clusters stopped with a damaged majority\n", s.Repairs, s.Rejoins, s.Stopped)

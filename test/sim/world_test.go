@@ -50,6 +50,8 @@ type world struct {
 	// If vanishing is set, all other nodes lose power when the next removed node is
 	// destroyed.
 	vanishing bool
+	// slowNode is the node of the core whose disk the liveness mode has slowed down, or nil.
+	slowNode *node
 	// overDamaged is set once damage has hit more than a minority.
 	overDamaged bool
 }

@@ -35,7 +35,7 @@
 // bootstrap id of the cluster. The node starts with the empty state, as the first
 // members did.
 //
-// The leader's controller publishes who votes, and makes the next change that
+// On the leader, package controller publishes who votes, and makes the next change that
 // package consensus/members proposes. Every node follows /ctl/node: it dials the
 // other nodes at the addresses published there, and exits when it
 // is no longer a member. A node that has moved reports its new address in its

@@ -117,7 +117,7 @@ func TestNotAdded(t *testing.T) {
 func TestRemovedNodeStaysOut(t *testing.T) {
 	withMember(t, func(t *testing.T, m *Member) {
 		m.write(ctl.Path(4, "role"), ctl.Standby)
-		if v := m.control.view(0, m.consensus.Members(), true); len(v.Nodes) > 0 {
+		if v := m.control.read(); len(v.Nodes) > 0 {
 			t.Errorf("the controller considers %+v", v.Nodes)
 		}
 		m.apply(&store.Command{Kind: store.System, Ops: []store.Op{{Path: ctl.Path(4, "role"), Del: true}}})
