@@ -29,7 +29,6 @@ const groupName = "g"
 type agents struct {
 	t      *testing.T
 	hosts  []*host
-	dirs   []string
 	fronts []string // of the agents' Sentinel ports
 	store  *client.Client
 	follow *failover.Follower
@@ -61,8 +60,7 @@ func startDoozer(t *testing.T, n *network, f fault, dial bool) *group {
 	for _, h := range s.hosts {
 		port := loopback.Addr(t)
 		web := loopback.Addr(t)
-		dir := t.TempDir()
-		s.dirs = append(s.dirs, dir)
+		h.dir = t.TempDir()
 		front := n.front(h.name, port)
 		s.fronts = append(s.fronts, front)
 		h.agent = filepath.Join(bins, "doozer")
@@ -71,12 +69,12 @@ func startDoozer(t *testing.T, n *network, f fault, dial bool) *group {
 		}
 		args := []string{
 			"-a", uri, "redis", "agent", "--group", groupName, "--name", h.name, "--redis", h.redis.Addr, "--announce", h.front,
-			"--dir", dir, "--sentinel", port, "--announce-sentinel", front,
+			"--dir", h.dir, "--sentinel", port, "--announce-sentinel", front,
 			"--web", web, "--announce-web", n.front(h.name, web),
 		}
 		if f.die != "" {
 			h.agent = os.Args[0]
-			args = []string{mortalAgent, uri, s.fuse, h.name, h.redis.Addr, h.front, dir, port}
+			args = []string{mortalAgent, uri, s.fuse, h.name, h.redis.Addr, h.front, h.dir, port}
 		}
 		h.start = func() (*cluster.Process, error) { return cluster.StartProcess(h.log, h.agent, args...) }
 		h.startGuard()
@@ -145,8 +143,8 @@ func (s *agents) settled() (bool, string) {
 // compareLost compares the writes that the agents saved with those that were lost.
 func (s *agents) compareLost(t *trial, lost []write) string {
 	saved := map[int64]bool{}
-	for _, dir := range s.dirs {
-		files, _ := filepath.Glob(filepath.Join(dir, "lost-*"))
+	for _, h := range s.hosts {
+		files, _ := filepath.Glob(filepath.Join(h.dir, "lost-*"))
 		for _, f := range files {
 			b, err := os.ReadFile(f)
 			if err != nil {

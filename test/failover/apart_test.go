@@ -23,8 +23,11 @@ func apartFaults() []fault {
 	}
 }
 
-func setApart(h *host) {
-	script := fmt.Sprintf("#!/bin/sh\nexec unshare --map-root-user --pid --kill-child --mount-proc %q \"$@\"\n", h.agent)
+func setApart(h *host) { h.wrapAgent("exec unshare --map-root-user --pid --kill-child --mount-proc") }
+
+// wrapAgent makes a shell start the agent, with prefix before its command line.
+func (h *host) wrapAgent(prefix string) {
+	script := fmt.Sprintf("#!/bin/sh\n%s %q \"$@\"\n", prefix, h.agent)
 	h.agent = filepath.Join(h.t.TempDir(), "agent")
 	if err := os.WriteFile(h.agent, []byte(script), 0o755); err != nil {
 		h.t.Fatal(err)

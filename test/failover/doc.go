@@ -10,6 +10,8 @@
 //     writes for longer than the gate's bound. Times are logged but not checked.
 //   - stale_test.go leaves servers or doozer with old data. Here and in short_test.go,
 //     no write older than max_lag_s may be lost unless an operator decides so.
+//   - stalls_linux_test.go freezes real filesystems, and blocks the agents' logs.
+//     power_linux_test.go cuts such filesystems without a flush. Both need root.
 //   - versions_test.go mixes Redis 7.0 with a newer server, and agents with released ones.
 //   - clients_test.go tests clients in another language during a failover and a switch.
 //   - workers_test.go runs workers of Celery and BullMQ through maintenance and failovers.

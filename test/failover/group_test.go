@@ -29,6 +29,8 @@ type host struct {
 	front string
 	// agent is the path of the program that runs its agent.
 	agent string
+	// dir is the directory of its agent.
+	dir string
 
 	t     *testing.T
 	log   string

@@ -87,7 +87,7 @@ func staleFaults() []fault {
 			},
 		},
 		{
-			name: "power-cut-old-files", before: func(t *trial) { t.others[0].redis.Append("save 3600 1000000000") },
+			name: "kill-all-old-files", before: func(t *trial) { t.others[0].redis.Append("save 3600 1000000000") },
 			harm: func(t *trial) {
 				t.others[0].redis.Save()
 				t.awaitOldWrites()

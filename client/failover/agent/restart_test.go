@@ -65,7 +65,7 @@ func (g *group) killAll(m *node) {
 	m.redis.Kill()
 }
 
-// TestRestartOfAll simulates a power cut of all servers. The old master has the
+// TestRestartOfAll kills all servers. The old master has the
 // newest data and returns last. The group must wait for it and make it the master
 // again, and the data of the others must be saved.
 func TestRestartOfAll(t *testing.T) {
@@ -140,7 +140,7 @@ func TestRestartOfAll(t *testing.T) {
 	}
 }
 
-// TestRestartAfterCopy simulates a power cut of all servers just after a replica
+// TestRestartAfterCopy kills all servers just after a replica
 // received a full copy and became the master. It has not yet written that copy to
 // its append-only file, so it restarts with older data. Another server's file has
 // all data.
@@ -225,7 +225,7 @@ func TestCopyIsRecordedBeforeWrites(t *testing.T) {
 	g.awaitMaster(v.Epoch)
 }
 
-// TestRestartOrders restarts the hosts in a random order after a power cut. The new
+// TestRestartOrders restarts the hosts in a random order after a kill. The new
 // master must have at least as many keys as any server read from disk.
 // DOOZER_FAILOVER_ORDERS=all tests every order.
 func TestRestartOrders(t *testing.T) {
