@@ -90,6 +90,35 @@ func TestElectWithOldRecord(t *testing.T) {
 	}
 }
 
+// TestElectNewMaster checks a last master that has no record of its own history x yet. Before that,
+// the group had the histories u, v and w.
+func TestElectNewMaster(t *testing.T) {
+	for _, tt := range []struct {
+		record, floor Held
+		wins          bool
+	}{
+		{Held{ReplID: "w", Offset: 20}, Held{}, true},
+		{Held{ReplID: "w", Offset: 20}, Held{ReplID: "w", Offset: 20}, true},
+		{Held{ReplID: "w", Offset: 20}, Held{ReplID: "u", Offset: 900}, true},
+		{Held{ReplID: "w", Offset: 20}, Held{ReplID: "w", Offset: 21}, false},
+		{Held{ReplID: "w", Offset: 20}, Held{ReplID: "x", Offset: 50}, false},
+		{Held{ReplID: "v", Offset: 20}, Held{ReplID: "w", Offset: 10}, false},
+	} {
+		v, a, b := afterPowerCut()
+		v.Register.StartOffset = 50
+		v.History = []Hist{{NewReplID: "u"}, {NewReplID: "v"}, {NewReplID: "w"}}
+		v.Nodes[0].Held = Held{}
+		v.Nodes[1].Held = tt.floor
+		for _, bid := range []*Bid{a, b} {
+			bid.HeldID = tt.record.ReplID
+			bid.HeldOffset = tt.record.Offset
+		}
+		if c := Elect(v, time.Hour, time.Hour); (c.Winner != nil) != tt.wins {
+			t.Errorf("%+v: got %+v, %q", tt, c.Winner, c.Why)
+		}
+	}
+}
+
 // TestMoreKeysCauseCopy checks that a master claims every write after an orderly stop only if
 // expirations explain why it has fewer keys.
 func TestMoreKeysCauseCopy(t *testing.T) {

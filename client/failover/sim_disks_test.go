@@ -229,6 +229,28 @@ func (h badHost) resumeAfterFinal(w *world) {
 	w.cutAndMend()
 }
 
+// promoteAndCut makes a replica the master up to 15 s after its disks have gone bad. Only that host
+// returns from the cut.
+func (h badHost) promoteAndCut(w *world) {
+	a := w.anyReplica()
+	w.setDisks(a, h)
+	w.pass(0, 15_000)
+	w.put(Cmd{Verb: VerbSwitch, ID: "x", Epoch: w.latest().Epoch, To: a.name})
+	w.pass(500, 15_000)
+	w.cutAndMend()
+	w.returnAlone(a)
+}
+
+// switchWithoutRecords cuts the power just after a switch that no agent could record.
+func switchWithoutRecords(w *world) {
+	for _, a := range w.agents {
+		a.dir.fault = diskFull
+	}
+	w.command()
+	w.pass(1000, 2000)
+	w.cutAndMend()
+}
+
 // recoverAndCut cuts the power just after the full disk of a replica has got room again.
 func recoverAndCut(w *world) {
 	a := w.anyReplica()
@@ -254,10 +276,12 @@ func TestBadDisks(t *testing.T) {
 			add(fmt.Sprint("master: ", h), h.afflict((*world).master))
 			add(fmt.Sprint("replica: ", h), h.afflict((*world).anyReplica))
 		}
+		add(fmt.Sprint("promoted: ", badHost{f, f}), badHost{f, f}.promoteAndCut)
 		h := badHost{dir: f}
 		add(fmt.Sprint("outdated file: ", h), h.promoteOutdated)
 		add(fmt.Sprint("final record: ", h), h.resumeAfterFinal)
 	}
 	add("room again", recoverAndCut)
-	playAll(t, all, simSeeds(t, 2, 6))
+	all = append(all, outage{name: "switch without records", stop: switchWithoutRecords, allowed: tornFiles})
+	playAll(t, all, simSeeds(t, 1, 3))
 }

@@ -2,6 +2,7 @@ package position
 
 import (
 	"encoding/json"
+	"syscall"
 	"testing"
 	"time"
 
@@ -133,6 +134,23 @@ func TestLateFinalRecord(t *testing.T) {
 	m.dir = memDir{stored: m.dir.wanted}
 	if m.Correcting() {
 		t.Error("the gate waits although the record has landed")
+	}
+}
+
+func TestNewMasterOnBadDisk(t *testing.T) {
+	for _, tt := range []struct {
+		history string
+		err     error
+		denied  bool
+	}{{"y", stall.ErrStalled, true}, {"y", syscall.ENOSPC, false}, {"x", stall.ErrStalled, false}} {
+		m := newMaster()
+		m.dir.late = true
+		m.dir.err = tt.err
+		m.own.ReplID = tt.history
+		m.look(syncTime)
+		if why := m.Denied(&m.own); (why != "") != tt.denied {
+			t.Errorf("%+v: Denied = %q", tt, why)
+		}
 	}
 }
 
