@@ -19,6 +19,7 @@ contents:
   - {src: "@DIR@/systemd/doozer-archive-copy.service", dst: /usr/lib/systemd/system/doozer-archive-copy.service}
   - {src: "@DIR@/systemd/doozer-archive-copy.timer", dst: /usr/lib/systemd/system/doozer-archive-copy.timer}
   - {src: "@DIR@/systemd/doozer-archive-copy", dst: /usr/bin/doozer-archive-copy, file_info: {mode: 0755}}
+  - {src: "@DIR@/systemd/doozer-redis-repair", dst: /usr/bin/doozer-redis-repair, file_info: {mode: 0755}}
   - {src: "@DIR@/systemd/doozerd.env", dst: /etc/doozer/doozerd.env, type: config|noreplace}
   - {dst: /etc/doozer, type: dir, file_info: {mode: 0755}}
   - {src: "@DIR@/man/*.gz", dst: /usr/share/man/man1}

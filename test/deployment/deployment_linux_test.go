@@ -71,6 +71,7 @@ func TestDeployment(t *testing.T) {
 	step("open nodes stay on loopback", s.testOpenNodes)
 	step("Redis on one host", s.testRedisOnOneHost)
 	step("reboot", s.testReboot)
+	step("torn file", s.testTornFile)
 	step("upgrade", s.testUpgrade)
 	for _, order := range []string{"123", "132", "213", "231", "312", "321"} {
 		step("shutdown "+order, func(t *testing.T) { s.testShutdown(t, order) })
@@ -199,6 +200,16 @@ func (s *site) makeMaster(t *testing.T, name string) {
 		s.admin.run(t, "doozer redis switch --to "+name)
 		s.awaitHealth(t)
 	}
+}
+
+// testTornFile checks that the sandbox of Debian's unit lets the repair run.
+func (s *site) testTornFile(t *testing.T) {
+	s.makeMaster(t, "a")
+	h := s.nodes[2]
+	h.run(t, "systemctl stop redis-server")
+	h.run(t, `truncate -s +1500 "$(ls -v /var/lib/redis/appendonlydir/*.incr.aof | tail -n 1)"`)
+	h.run(t, "systemctl start redis-server && ls /var/lib/redis/appendonlydir/torn-*")
+	s.awaitHealth(t)
 }
 
 // testProgramAndAlert checks what the last two sections of the deployment promise.

@@ -63,7 +63,7 @@ func buildRedisImages(t *testing.T) {
 		for server in redis-8.8 valkey-9.1; do
 			image=$(buildah from scratch)
 			root=$(buildah mount $image)
-			programs=("$servers"/$server/bin/redis-{server,cli} /bin/{sh,cat,rm})
+			programs=("$servers"/$server/bin/redis-{server,cli} /bin/{sh,cat,rm,date,grep,mktemp,sync} /usr/bin/{awk,head,tail,tr,truncate,wc})
 			install -D -t $root/bin "${programs[@]}" ~/redis/writer
 			ldd "${programs[@]}" | awk '$2 == "=>" {print $3}' | sort -u | xargs install -D -t $root/lib
 			cp --parents "$(ldd /bin/sh | grep -o '/.*/ld-[^ ]*')" $root

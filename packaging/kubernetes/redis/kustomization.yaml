@@ -3,5 +3,5 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [redis.yaml]
 components: [../image, image]
-# A change of the file starts a rollout.
-configMapGenerator: [{name: doozer-redis, files: [redis.conf]}]
+# A change of these files starts a rollout.
+configMapGenerator: [{name: doozer-redis, files: [redis.conf, doozer-redis-repair]}]

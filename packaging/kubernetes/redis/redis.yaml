@@ -75,7 +75,12 @@ spec:
         - name: redis
           restartPolicy: Always
           image: redis
-          command: [redis-server, /etc/redis/redis.conf]
+          # A power cut can tear the end of the append-only file.
+          command:
+            - sh
+            - -c
+            - sh /etc/redis/doozer-redis-repair /data/appendonlydir; exec redis-server /etc/redis/redis.conf "$@"
+            - redis
           env:
             # For 'kubectl exec doozer-redis-0 -c redis -- redis-cli'.
             - name: REDISCLI_AUTH
