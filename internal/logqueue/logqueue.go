@@ -14,7 +14,7 @@ import (
 
 const (
 	// maxBytes limits the lines that wait for the reader. It is enough for about 25,000 lines.
-	// Beyond it, the oldest are dropped, so the error with which a program exits never is.
+	// Beyond it, the oldest are dropped. So a program's final error is always kept.
 	maxBytes = 4 << 20
 	// maxWait limits the time that all calls of Write together wait in one second.
 	maxWait = 50 * time.Millisecond
@@ -105,7 +105,7 @@ func (q *Writer) pop() []byte {
 	return line
 }
 
-// drain writes lines until none is left. It can't be stopped, because a blocked write can't.
+// drain writes lines until none is left. Nothing stops it, since a blocked write can't be canceled.
 func (q *Writer) drain() {
 	for {
 		line, dropped, ok := q.next()

@@ -19,7 +19,7 @@ var logFaults = []fault{
 
 func blockLog(w *world, n *doozertest.Node) { w.logs[n.Name()].block() }
 
-// killWithBlockedLogs gives the other nodes something to log, which nobody reads.
+// killWithBlockedLogs blocks the logs of the other nodes, and kills n.
 func killWithBlockedLogs(w *world, n *doozertest.Node) {
 	for _, other := range w.others(n) {
 		blockLog(w, other)

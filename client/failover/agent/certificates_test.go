@@ -28,7 +28,8 @@ type certificate struct {
 	file string
 }
 
-// certify returns a certificate of 100 days, of which some are left. Without ca, it is an authority.
+// certify returns a certificate with a lifetime of 100 days that expires in left days. If ca is
+// nil, the result is an authority.
 func certify(t *testing.T, ca *certificate, left int) *certificate {
 	t.Helper()
 	public, key, _ := ed25519.GenerateKey(nil)
@@ -91,7 +92,7 @@ func TestCertificatesOfRealRedis(t *testing.T) {
 }
 
 // testCertificates lets one loginCheck see certificates age and be renewed. serve returns the
-// address of a server with the given ones, which may ask for that of its client.
+// address of a server with the given certificates. If asks is set, it demands a client certificate.
 func testCertificates(t *testing.T, serve func(ca, own *certificate, asks bool) (addr string)) {
 	l := loginCheck{env: testEnv(t, replica.Target{})}
 	for _, tt := range []struct {
