@@ -201,7 +201,7 @@ func TestDaemons(t *testing.T) {
 	}{
 		{"normal exit", daemon + ready + "exit 3", 0},
 		{"setsid", "setsid " + daemon + ready + idle, syscall.SIGTERM},
-		{"nohup", "nohup " + daemon + ready + idle, syscall.SIGQUIT},
+		{"nohup", "trap exit QUIT; nohup " + daemon + ready + idle, syscall.SIGQUIT},
 		{"started by a trap", "leave() { " + daemon + `exit; }; trap leave TERM; echo >"$DIR/ready"; ` + idle, syscall.SIGTERM},
 	} {
 		dir := t.TempDir()
@@ -251,6 +251,27 @@ func TestSurvivorIsNamed(t *testing.T) {
 	}
 	if want := "waiting for process " + awaitFile(ready) + " (sh)"; !strings.Contains(warning, want) {
 		t.Errorf("warning %q, want %q", warning, want)
+	}
+}
+
+// An exit long after a reload is a normal exit. SIGTERM is never forgotten.
+func TestOldSignal(t *testing.T) {
+	for _, c := range []struct {
+		signal syscall.Signal
+		age    time.Duration
+		counts bool
+	}{
+		{syscall.SIGHUP, time.Second, true},
+		{syscall.SIGHUP, time.Hour, false},
+		{syscall.SIGTERM, time.Hour, true},
+	} {
+		w := &watchdog{running: running{start: &launch{}, exit: &Exit{}}}
+		w.noteSignal(c.signal)
+		w.exitedAt = w.interrupted.at + c.age
+		w.noteExit()
+		if counts := w.interrupted.signal != 0; counts != c.counts {
+			t.Errorf("%v, %v before the exit: counts is %t", c.signal, c.age, counts)
+		}
 	}
 }
 
