@@ -27,7 +27,8 @@ var emulators = map[string]string{"amd64": "qemu-x86_64", "arm64": "qemu-aarch64
 func TestPublish(t *testing.T) {
 	inSandbox(t, func(t *testing.T) {
 		startRegistry(t)
-		pushDebian(t)
+		step(t, "wrong base", testWrongBase)
+		pushDebian(t, "arm64")
 		sh(t, "packaging/push-images $1 $2", registry+"/Owner", releaseTag)
 		for arch := range emulators {
 			sh(t, "podman rmi -af")
@@ -65,12 +66,24 @@ location = "` + registry + `"`
 	await(t, "curl -fsS --cacert /run/registry.crt https://"+registry+"/v2/", "{}")
 }
 
-// pushDebian pushes the stand-in for the copier's base image.
-func pushDebian(t *testing.T) {
+// testWrongBase checks that nothing is pushed if the copier for arm64 gets a Debian for amd64.
+func testWrongBase(t *testing.T) {
+	pushDebian(t, "amd64")
+	_, err := try("packaging/push-images $1 $2", registry+"/Owner", releaseTag)
+	if err == nil || !strings.Contains(err.Error(), "for arm64 has the /bin/sh of another architecture") {
+		t.Fatalf("got %v, want an error about the architecture", err)
+	}
+	expect(t, "curl -fsS --cacert /run/registry.crt https://"+registry+"/v2/_catalog", `{"repositories":["library/debian"]}`)
+	sh(t, "podman rmi -af")
+}
+
+// pushDebian pushes the stand-in for the copier's base image. The one with the label arm64 gets
+// the files of the given architecture.
+func pushDebian(t *testing.T, filesOfARM64 string) {
 	sh(t, "buildah manifest create debian")
-	for arch := range emulators {
-		sh(t, `podman import -q --arch $1 "`+kubernetesFiles+`/bookworm-$1.tar" localhost/debian:$1
-			buildah manifest add debian containers-storage:localhost/debian:$1`, arch)
+	for label, files := range map[string]string{"amd64": "amd64", "arm64": filesOfARM64} {
+		sh(t, `podman import -q --arch $1 "`+kubernetesFiles+`/bookworm-$2.tar" localhost/debian:$1
+			buildah manifest add debian containers-storage:localhost/debian:$1`, label, files)
 	}
 	sh(t, "buildah manifest push --all --rm debian docker://$1/library/debian:bookworm-slim", registry)
 }
