@@ -19,8 +19,8 @@
 // client that waits for something the owner holds, such as a lock, reads the session
 // file regularly. If the file has not changed for longer than the TTL, the session has
 // expired, and the waiting client deletes the file. It measures the TTL on its own
-// clock, and only while the store is reachable. If the owner ran on the same host, the
-// waiting client deletes the file as soon as the owner's processes have exited.
+// clock, and only while the store is reachable. If the owner ran on the same Linux host,
+// the waiting client deletes the file as soon as the owner's processes have exited.
 // The cluster's leader ends the expired sessions that no client waits for.
 //
 // Access rules can protect the sessions of other identities. Then a node permits
