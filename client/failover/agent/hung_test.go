@@ -71,6 +71,20 @@ func TestHungOnlyCopy(t *testing.T) {
 	}
 }
 
+// TestHungLoneMaster checks that a single server continues by itself if it is restarted after a
+// hang. Meanwhile, the floor has passed what Redis last reported.
+func TestHungLoneMaster(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 1, func(c *failover.Conf) { c.MaxLagS = 3 }, "appendonly yes")
+	m, v := g.awaitRecords(0)
+	m.redis.Do("SET", "a", strings.Repeat("x", 1000))
+	m.redis.Signal(syscall.SIGSTOP)
+	g.await("the floor includes the last write", func(v failover.View) bool { return v.Nodes[0].Held.Offset > 1000 })
+	m.redis.Kill()
+	m.redis.Run()
+	g.awaitMaster(v.Epoch)
+}
+
 // TestHungOutOfReach checks that a master is replaced although its agent doesn't know its
 // process, and that any write that it then acknowledges is saved.
 func TestHungOutOfReach(t *testing.T) {

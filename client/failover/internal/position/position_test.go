@@ -101,6 +101,24 @@ func TestFailingFile(t *testing.T) {
 	}
 }
 
+func TestAdvance(t *testing.T) {
+	for _, tt := range []struct {
+		history string
+		failing bool
+		want    int64
+	}{{"x", false, 200}, {"y", false, 100}, {"x", true, 100}} {
+		m := newMaster()
+		m.in.Failing = tt.failing
+		m.look(time.Second)
+		m.own.ReplID = tt.history
+		m.own.Offset = 200
+		m.Advance(&m.own, m.in.At)
+		if p := Load[Record](&m.dir, RecordFile); p.Offset != tt.want || p.Size != 500 {
+			t.Errorf("%+v: the record is %+v", tt, p)
+		}
+	}
+}
+
 // The disk may fail just before a switch ends, without the agent seeing it in between.
 func TestFailureAtDemotion(t *testing.T) {
 	m := newMaster()
