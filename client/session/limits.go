@@ -25,6 +25,9 @@ const (
 
 	// maxDiscards is the number of pending deletions at which Room blocks.
 	maxDiscards = 1024
+	// maxDeniedPause is the longest pause between the attempts to delete a file that the
+	// session may not delete. Its lock stays blocked that long after the right has returned.
+	maxDeniedPause = 10 * time.Second
 	// deleteBatchSize is the number of files that one transaction deletes. It is
 	// the most that a transaction allows.
 	deleteBatchSize = 128

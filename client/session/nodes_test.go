@@ -3,14 +3,21 @@ package session_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/server/restore"
 )
 
@@ -108,4 +115,76 @@ func succeed(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// TestDeniedDiscard discards files together, of which the session may delete only the last. It
+// must retry the others rarely, and delete them when the right returns.
+func TestDeniedDiscard(t *testing.T) {
+	doozertest.Run(t, doozertest.Options{Keys: true}, func(t *testing.T, c *doozertest.Cluster) {
+		admin := c.Client()
+		file, key, err := keys.NewClient(c.KeyFile(), "app")
+		succeed(t, err)
+		keyFile := filepath.Join(t.TempDir(), "key")
+		succeed(t, os.WriteFile(keyFile, file, 0o600))
+		set := func(path, value string) int64 {
+			rev, err := admin.Set(t.Context(), path, []byte(value))
+			succeed(t, err)
+			return rev
+		}
+		allow := func(rights string) { set("/ctl/access/app", "key "+key+"\nsession\n"+rights) }
+		awaitDeletion := func(path string, limit time.Duration) {
+			t.Helper()
+			time.Sleep(limit)
+			if _, err := admin.Get(t.Context(), path); !errors.Is(err, client.ErrNotExist) {
+				t.Errorf("%s still exists after %v: %v", path, limit, err)
+			}
+		}
+		allow("read /old/**\nwrite /new/**\n")
+		db, err := client.Open(t.Context(), "doozer:?key="+keyFile+"&ca="+c.Leader().Addr(), client.WithDialOptions(grpc.WithContextDialer(c.Dial)))
+		succeed(t, err)
+		defer db.Close()
+		counted := &countedStore{Client: db}
+		s, err := session.Open(t.Context(), counted, session.Anonymous())
+		succeed(t, err)
+		defer s.Close()
+		l, err := s.Life(t.Context())
+		succeed(t, err)
+
+		l.Discard("/old/a", set("/old/a", ""))
+		set("/old-unreadable", "")
+		l.Discard("/old-unreadable", 0)
+		time.Sleep(time.Minute)
+		if n := counted.old.Load(); n > 40 {
+			t.Errorf("%d requests for two denied files in a minute", n)
+		}
+		revs := []int64{set("/old/b", ""), set("/new/a", "")}
+		l.Discard("/old/b", revs[0])
+		l.Discard("/new/a", revs[1])
+		awaitDeletion("/new/a", 100*time.Millisecond)
+
+		allow("write /old/**\nwrite /old-unreadable\n")
+		awaitDeletion("/old/a", 20*time.Second)
+		awaitDeletion("/old/b", 0)
+		awaitDeletion("/old-unreadable", 0)
+	})
+}
+
+// countedStore counts the requests for paths that begin with /old.
+type countedStore struct {
+	*client.Client
+	old atomic.Int64
+}
+
+func (s *countedStore) Get(ctx context.Context, path string, opts ...client.ReadOption) (client.File, error) {
+	if strings.HasPrefix(path, "/old") {
+		s.old.Add(1)
+	}
+	return s.Client.Get(ctx, path, opts...)
+}
+
+func (s *countedStore) Txn(ctx context.Context, t client.Txn) (int64, error) {
+	if slices.ContainsFunc(t.Do, func(op client.Op) bool { return strings.HasPrefix(op.Path, "/old") }) {
+		s.old.Add(1)
+	}
+	return s.Client.Txn(ctx, t)
 }
