@@ -173,6 +173,8 @@ type memberJSON struct {
 	Trouble string `json:"trouble,omitempty"`
 	// Doubt is the reason why the node is not known to be well, even if SilentMs and Behind are 0.
 	Doubt string `json:"doubt,omitempty"`
+	// warning is the node's own. It may say why the node is behind, for example if its disk hangs.
+	warning string
 }
 
 // leaderOf returns the leader, or a node that has contact with it. Otherwise it
@@ -210,7 +212,7 @@ func (c *command) showMembers(ctx context.Context, db *client.Client) error {
 	if err != nil {
 		return err
 	}
-	files, err := nodeFiles(ctx, db)
+	files, err := c.currentNodeFiles(ctx, db)
 	if err != nil {
 		return err
 	}
@@ -234,6 +236,9 @@ func (c *command) showMembers(ctx context.Context, db *client.Client) error {
 		if m.ID != j.Leader {
 			is.SilentMs = m.Silent.Milliseconds()
 			is.Behind = last - min(m.Match, last)
+		}
+		if i := slices.IndexFunc(nodes, func(n client.NodeStatus) bool { return n.ID == m.ID }); i >= 0 {
+			is.warning = nodes[i].Warning
 		}
 		j.Nodes = append(j.Nodes, is)
 		delete(files, m.ID)
@@ -265,11 +270,33 @@ func doubt(m client.Member, leader uint64, nodes []client.NodeStatus) string {
 	return m.Trouble
 }
 
+// majorityWait limits the wait for a read through the majority. It leaves a client the time to
+// move away from a node whose disk hangs.
+const majorityWait = 4 * time.Second
+
+// currentNodeFiles is nodeFiles through the majority. If that fails, it returns the copy of any
+// node, with a warning: the command is needed most when the cluster is in trouble.
+func (c *command) currentNodeFiles(ctx context.Context, db *client.Client) (map[uint64]map[string]string, error) {
+	deadline, _ := ctx.Deadline() // that of --timeout
+	brief, cancel := context.WithTimeout(ctx, min(majorityWait, time.Until(deadline)/2))
+	defer cancel()
+	files, err := nodeFiles(brief, db)
+	isLate := client.Unavailable(err) || errors.Is(err, context.DeadlineExceeded)
+	if !isLate {
+		return files, err
+	}
+	files, err = nodeFiles(ctx, db, client.Local())
+	if err == nil {
+		c.Warn("could not read through a majority: the list of nodes and their wishes may be out of date; see 'doozer status'")
+	}
+	return files, err
+}
+
 // nodeFiles reads /ctl/node, which has the requested changes and the nodes that are
 // about to join.
-func nodeFiles(ctx context.Context, db *client.Client) (map[uint64]map[string]string, error) {
+func nodeFiles(ctx context.Context, db *client.Client, opts ...client.ReadOption) (map[uint64]map[string]string, error) {
 	files := map[uint64]map[string]string{}
-	for f, err := range db.Walk(ctx, "/ctl/node/*/*", client.Local()) {
+	for f, err := range db.Walk(ctx, "/ctl/node/*/*", opts...) {
 		if err != nil {
 			return nil, err
 		}
@@ -299,6 +326,8 @@ func (n *memberJSON) state() string {
 		state = "no answer for " + cli.Span(silent) + ": " + cli.Plain(n.Trouble)
 	case silent >= silentFrom:
 		state = "no answer for " + cli.Span(silent)
+	case n.Behind > 0 && n.warning != "":
+		state = fmt.Sprintf("%d log entries behind, and warns: %s", n.Behind, cli.Plain(n.warning))
 	case n.Behind > 0:
 		state = fmt.Sprintf("%d log entries behind", n.Behind)
 	case n.Doubt != "":

@@ -175,3 +175,26 @@ func TestStatusOfLateNode(t *testing.T) {
 		clitest.Step{Line: "status", Stdout: `cluster .*, 3 of 3 reachable, leader .*`}.On(t, n)
 	})
 }
+
+// A standby whose disk hangs has old files, and will never be ready.
+func TestMembersAtHungStandby(t *testing.T) {
+	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+		c := n.Cluster
+		voter := clitest.Others(c, c.Leader())[0]
+		standby := c.Join("d")
+		time.Sleep(15 * time.Second)
+		standby.HangDisk()
+		clitest.Step{Line: "cluster swap " + voter.Name() + " d"}.On(t, n)
+		time.Sleep(30 * time.Second)
+		n.Addr = standby.Addr()
+		clitest.Step{
+			Line:   "cluster",
+			Stdout: `.* d +standby [^\n]*disk[^\n]*wished: it votes\n.*should no longer vote, but d stores no writes: check its disk.*`,
+		}.On(t, n)
+
+		// This machine now reaches only the standby.
+		c.CutClients(c.Nodes()[:3]...)
+		clitest.Step{Line: "cluster", Stdout: `.* d +standby .*`, Stderr: `.*could not read through a majority.*`}.On(t, n)
+		c.Heal()
+	})
+}
