@@ -51,6 +51,8 @@ type Client struct {
 	s *Store
 	// author is the author of its writes in the history.
 	author string
+	// cuts is notified when the client is cut off.
+	cuts sleep.Broadcast
 
 	mu    sync.Mutex
 	delay time.Duration
@@ -99,6 +101,7 @@ func (c *Client) Cut() {
 	defer c.mu.Unlock()
 	if c.cut == nil {
 		c.cut = make(chan struct{})
+		c.cuts.Notify()
 	}
 }
 

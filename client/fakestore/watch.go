@@ -45,6 +45,10 @@ type watch struct {
 	glob *store.Glob
 	err  error // from checking the request
 
+	// nextCut is closed by the next Cut. It is nil without the option Interrupted, and while
+	// the watch is not connected.
+	nextCut <-chan struct{}
+
 	begun bool
 	// live: the watch has processed log[:at]. Otherwise it has to catch up from
 	// pos.
@@ -79,11 +83,15 @@ func (w *watch) next(ctx context.Context) (client.Event, error) {
 		if ctx.Err() != nil {
 			return client.Event{}, ctx.Err()
 		}
+		w.reportCut()
 		cut, err := w.c.waitHealed(ctx)
 		if err != nil {
 			return client.Event{}, err
 		}
 		w.live = w.live && !cut
+		if w.nextCut == nil && w.cfg.Interrupted != nil {
+			w.nextCut = w.c.cuts.Next()
+		}
 		wait, err := w.fill()
 		if err != nil {
 			w.err = err
@@ -108,6 +116,16 @@ func (w *watch) next(ctx context.Context) (client.Event, error) {
 	return ev, nil
 }
 
+// reportCut calls the function of the option Interrupted if the client was cut off.
+func (w *watch) reportCut() {
+	select {
+	case <-w.nextCut:
+		w.nextCut = nil
+		w.cfg.Interrupted()
+	default:
+	}
+}
+
 // sleep waits for a matching change and reports progress to the consumer.
 func (w *watch) sleep(ctx context.Context, wait *waiter) error {
 	var tick <-chan time.Time
@@ -120,6 +138,9 @@ func (w *watch) sleep(ctx context.Context, wait *waiter) error {
 	for {
 		select {
 		case <-wait.woken:
+			return nil
+		case <-w.nextCut:
+			w.c.s.giveUp(wait)
 			return nil
 		case <-tick:
 			w.c.s.giveUp(wait)
