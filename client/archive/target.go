@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/doozer-store/doozer/internal/duration"
 )
 
 // Target is a point in a store's history. It is a rev or a time, which stands for
@@ -52,12 +54,7 @@ func ParseTarget(s string, now time.Time) (Target, error) {
 
 // ParseSpan parses a duration. Unlike time.ParseDuration, it accepts days.
 func ParseSpan(s string) (time.Duration, error) {
-	if days, ok := strings.CutSuffix(s, "d"); ok {
-		if n, err := strconv.ParseUint(days, 10, 16); err == nil {
-			return time.Duration(n) * 24 * time.Hour, nil
-		}
-	}
-	if d, err := time.ParseDuration(s); err == nil && d >= 0 {
+	if d, err := duration.Parse(s); err == nil && d >= 0 {
 		return d, nil
 	}
 	return 0, errors.New("must be a duration like 90s, 10m, 2h or 3d")
