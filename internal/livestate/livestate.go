@@ -13,6 +13,7 @@ package livestate
 
 import (
 	"encoding/hex"
+	"slices"
 	"strings"
 
 	"github.com/doozer-store/doozer/internal/etcdfile"
@@ -53,6 +54,14 @@ func SessionGlob() string { return dirs[Sessions] + strings.Repeat("?", sessionI
 // OwnedDirs has the directories whose files would come back to life with their session.
 // Callers must not change it.
 var OwnedDirs = []string{dirs[Locks], dirs[Services], dirs[Barriers]}
+
+// HoldsLocks reports whether deleting the files below dir, which is not the root, may end the locks
+// of running programs.
+func HoldsLocks(dir string) bool {
+	return slices.ContainsFunc([]Kind{Sessions, Locks, EtcdLeases}, func(k Kind) bool {
+		return strings.HasPrefix(dir+"/", dirs[k])
+	})
+}
 
 // SessionOf returns the id of the session in the name of a file that is deleted with
 // its session: <session>-<n>. It returns "" for any other file, such as a service
