@@ -65,6 +65,7 @@ type site struct {
 	programs string // directory of the programs
 	dir      string // directory of the cluster's files
 	keys     bool
+	grows    bool // a node may join
 }
 
 // startSite starts a cluster with the options of a scenario.
@@ -72,7 +73,7 @@ func startSite(t *testing.T, options fields) *site {
 	t.Helper()
 	dir := programs.Dir(t)
 	programs.Path(t, "test/clients/godriver") // actors find it in dir
-	s := &site{programs: dir, dir: t.TempDir(), keys: options["keys"] != ""}
+	s := &site{programs: dir, dir: t.TempDir(), keys: options["keys"] != "", grows: options["grows"] != ""}
 	s.Cluster = cluster.Start(t, cluster.Options{
 		Binary: filepath.Join(dir, "doozerd"), Dir: s.dir, Keys: s.keys, NoStart: true, Proxy: options["links"] != "",
 		Nodes: options.number("nodes", 3), History: int64(options.number("history", 0)),

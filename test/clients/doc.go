@@ -68,7 +68,7 @@
 // language does. Its locks and queue positions must be released then.
 //
 // A client that uses gRPC ignores nodes. It opens uri, and dials routes[address] instead
-// of each address.
+// of each address that routes has.
 //
 // # Scenarios
 //
@@ -111,7 +111,7 @@
 // These lines come before the steps:
 //
 //	needs FEATURE...  run only with drivers that have these features
-//	cluster OPTION... start a separate cluster: nodes=N, history=N, keys, loopback, links
+//	cluster OPTION... start a separate cluster: nodes=N, history=N, keys, loopback, links, grows
 //	once              run once, and not for each driver
 //
 // The runner performs these verbs of a process itself:
@@ -136,12 +136,14 @@
 //	deliver               send the kept requests to their nodes
 //	expire                make the nodes reject all client ids that were used so far
 //	link                  returns faults, the number that are still to happen, and
-//	                      discovered, which is true after a list of the nodes was sent
+//	                      discovered, which is true after a list of all nodes was sent.
+//	                      After "nodes grow", that works without the feature too
 //
 // The subjects node1 to node3 and leader have the verbs kill, pause and isolate, and
 // "nodes recover" undoes them. They need a separate cluster. isolate cuts a node off from
-// the other nodes, and needs the option links. store_test.go has the verbs of the subject
-// store, which reads and changes the store directly, and contend_test.go has those of
+// the other nodes, and needs the option links. "nodes grow" adds a node, and needs the option
+// grows. remove takes a node out of the cluster for good. store_test.go has the verbs of the
+// subject store, which reads and changes the store directly, and contend_test.go has those of
 // everyone.
 //
 // Scenarios wait for states, never for time. A short TTL or timeout can pass at any

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -33,7 +34,8 @@ type gateway struct {
 	faults     []fault           // guarded by mu; each applies to one request
 	delayed    []func()          // guarded by mu; each sends a request
 	expired    map[string]bool   // guarded by mu; has all client ids that were seen
-	discovered bool              // guarded by mu
+	discovered bool              // guarded by mu; a list with all of links was sent
+	joined     []byte            // guarded by mu; gRPC address of the node that has joined, or nil
 }
 
 // fault applies the verb kind to the next request that begins with prefix.
@@ -68,6 +70,48 @@ func (g *gateway) advertise(node, link string) {
 	g.links[node] = link
 }
 
+// expect makes the gateway wait for a list that has a new node, with this gRPC address.
+func (g *gateway) expect(addr string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.discovered = false
+	g.joined = []byte(addr)
+}
+
+// tap returns a new address that leads to a node's gRPC port. The gateway sees its responses.
+func (g *gateway) tap(node string) string {
+	ln := loopback.Listen(g.t)
+	g.t.Cleanup(func() { ln.Close() })
+	carry := func(client net.Conn) {
+		defer client.Close()
+		server, err := net.Dial("tcp", node)
+		if err != nil {
+			return
+		}
+		go func() {
+			io.Copy(server, client)
+			server.Close()
+		}()
+		io.Copy(io.MultiWriter(client, g), server)
+	}
+	go func() {
+		for client, err := ln.Accept(); err == nil; client, err = ln.Accept() {
+			go carry(client)
+		}
+	}()
+	return ln.Addr().String()
+}
+
+// Write receives the responses of tap, and looks for the address of the new node in them.
+func (g *gateway) Write(response []byte) (int, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.joined != nil && bytes.Contains(response, g.joined) {
+		g.discovered = true
+	}
+	return len(response), nil
+}
+
 // rewriteStatus puts the addresses of the links into the status of a node.
 func (g *gateway) rewriteStatus(resp *http.Response) error {
 	if resp.Request.URL.Path != "/v1/status" || resp.StatusCode != http.StatusOK {
@@ -85,8 +129,8 @@ func (g *gateway) rewriteStatus(resp *http.Response) error {
 	for _, m := range members {
 		member := m.(map[string]any)
 		member["web"] = g.links[member["name"].(string)]
-		g.discovered = true
 	}
+	g.discovered = g.discovered || len(members) == len(g.links)
 	body, err := json.Marshal(status)
 	resp.Body = io.NopCloser(bytes.NewReader(body))
 	resp.Header.Set("Content-Length", strconv.Itoa(len(body)))

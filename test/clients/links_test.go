@@ -22,6 +22,14 @@ type links struct {
 
 func newLinks(t *testing.T, s *site) *links {
 	l := &links{site: s, gateway: newGateway(t)}
+	for _, n := range s.Nodes() {
+		l.add(t, n)
+	}
+	return l
+}
+
+// add creates the links to a node.
+func (l *links) add(t *testing.T, n *cluster.Node) {
 	link := func(target string) *proxy.Link {
 		// Not 127.0.0.1 where possible, so the address is in no certificate.
 		link, err := proxy.New(target, proxy.Options{Addr: loopback.Addr(t)})
@@ -31,17 +39,17 @@ func newLinks(t *testing.T, s *site) *links {
 		t.Cleanup(link.Close)
 		return link
 	}
-	for _, n := range s.Nodes() {
-		target := n.WebAddr()
-		if !s.keys {
-			target = l.gateway.serve(target)
-		}
-		web := link(target)
-		l.gateway.advertise(n.Name, web.Addr())
-		l.grpc = append(l.grpc, link(n.Addr()))
-		l.web = append(l.web, web)
+	grpcTarget, webTarget := n.Addr(), n.WebAddr()
+	if !l.site.keys {
+		webTarget = l.gateway.serve(webTarget)
 	}
-	return l
+	if l.site.grows {
+		grpcTarget = l.gateway.tap(grpcTarget)
+	}
+	web := link(webTarget)
+	l.gateway.advertise(n.Name, web.Addr())
+	l.grpc = append(l.grpc, link(grpcTarget))
+	l.web = append(l.web, web)
 }
 
 // target returns the fields of the request open that lead to the links. With nodes=N

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
 )
 
@@ -177,6 +178,9 @@ func (r *run) nodeStep(subject, verb string) error {
 	if r.shared {
 		return fmt.Errorf("other scenarios use these nodes: add the line %q", "cluster")
 	}
+	if verb == "grow" {
+		return r.grow()
+	}
 	nodes := r.site.Nodes()
 	if subject == "leader" {
 		nodes = []*cluster.Node{r.site.Leader()}
@@ -191,6 +195,11 @@ func (r *run) nodeStep(subject, verb string) error {
 			n.Pause()
 		case verb == "isolate":
 			r.site.Cut(n, r.site.Others(n)...)
+		case verb == "remove":
+			if _, err := r.site.store.WishMembers(r.t.Context(), client.MembersWish{Remove: n.Name}); err != nil {
+				return err
+			}
+			n.ExitStatus()
 		case verb != "recover":
 			return fmt.Errorf("nodes have no verb %s", verb)
 		case n.Running():
@@ -205,6 +214,21 @@ func (r *run) nodeStep(subject, verb string) error {
 			n.WaitReady()
 		}
 	}
+	return nil
+}
+
+// grow starts a node at an address that no actor was given.
+func (r *run) grow() error {
+	if !r.site.grows {
+		return fmt.Errorf("this cluster lacks the option %q", "grows")
+	}
+	n := r.site.Join("new")
+	for _, a := range r.actors {
+		a.links.add(r.t, n)
+		a.links.gateway.expect(n.Addr())
+	}
+	n.WaitReady()
+	r.site.store = r.site.Client(client.WithTimeout(patience))
 	return nil
 }
 

@@ -33,8 +33,20 @@ export function defaultUri() {
     if (globalThis.location) return globalThis.location.origin
     throw new TypeError('pass the URL of a node, or use Node.js 20.16 or later')
   }
-  const key = `${nodejs.getBuiltinModule('node:os').homedir()}/.config/doozer/key`
-  return nodejs.env.DOOZER_URI || (isFile(key) ? key : '127.0.0.1')
+  return nodejs.env.DOOZER_URI || defaultKey(nodejs) || '127.0.0.1'
+}
+
+/**
+ * Returns the path of the user's key file, if there is one.
+ * @param {NonNullable<typeof nodejs>} process
+ */
+function defaultKey(process) {
+  try {
+    const key = `${process.getBuiltinModule('node:os').homedir()}/.config/doozer/key`
+    return isFile(key) ? key : undefined
+  } catch {
+    return undefined // the user has no home directory
+  }
 }
 
 /**

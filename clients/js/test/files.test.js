@@ -225,6 +225,14 @@ describe('addresses', () => {
     assert.throws(run, /TypeError: a key or ca needs Node.js 20.16/)
   })
 
+  it('needs no home directory', () => {
+    const program = `process.getBuiltinModule('node:os').homedir = () => { throw new Error('ENOENT') }
+      const { Client } = await import('doozer')
+      await new Client().close()`
+    const options = { cwd: import.meta.dirname, env: { DOOZER_URI: '' } }
+    execFileSync(process.execPath, ['--input-type=module', '-e', program], options)
+  })
+
   it('rejects bad settings at once', () => {
     for (const [args, message] of [
       [[''], /no address/],

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -65,7 +66,7 @@ func (d *driver) do(ctx context.Context, req request) (response, error) {
 
 func (d *driver) open(ctx context.Context, req request) (err error) {
 	dial := grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", req.Routes[addr])
+		return new(net.Dialer).DialContext(ctx, "tcp", cmp.Or(req.Routes[addr], addr))
 	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
