@@ -83,7 +83,8 @@
 //   - A snapshot is sent only if the last checkpoint lists all members. If not, a
 //     new checkpoint is made first. A node ignores a snapshot that does not list it
 //     as a member.
-//   - A leader that will lose its vote transfers leadership first.
+//   - A leader that will lose its vote transfers leadership first, unless it is the
+//     only voter and its commits are slow.
 //   - A learner never campaigns. It serves reads and forwards proposals.
 //   - Ids are never reused. Otherwise, raft could count votes and acknowledgements
 //     of the previous node for the new one.
