@@ -166,6 +166,12 @@ func TestDeniedDiscard(t *testing.T) {
 		awaitDeletion("/old/a", 20*time.Second)
 		awaitDeletion("/old/b", 0)
 		awaitDeletion("/old-unreadable", 0)
+
+		// The next denial begins with a short pause again.
+		l.Discard("/new/b", set("/new/b", ""))
+		time.Sleep(100 * time.Millisecond)
+		allow("write /new/**\n")
+		awaitDeletion("/new/b", time.Second)
 	})
 }
 

@@ -18,6 +18,8 @@ type leader struct {
 	now time.Time
 
 	term, index uint64
+	deposed     bool
+	refreshes   int
 	members     consensus.Members
 	wishes      map[string]members.Wish
 	silent      uint64 // the node that has long been dead, or 0
@@ -53,6 +55,9 @@ func (l *leader) read() Cluster {
 
 func (l *leader) Status() consensus.Status {
 	s := consensus.Status{ID: 1, Leader: 1, Term: l.term, Applied: l.index, Commit: l.index}
+	if l.deposed {
+		s.Leader = 2
+	}
 	for id := uint64(1); id <= 4; id++ {
 		m := consensus.MemberStatus{ID: id, Match: l.index}
 		if id == l.silent {
@@ -63,7 +68,7 @@ func (l *leader) Status() consensus.Status {
 	return s
 }
 
-func (l *leader) RefreshStatus() {}
+func (l *leader) RefreshStatus() { l.refreshes++ }
 
 func (l *leader) Propose(ps ...*consensus.Proposal) { l.writes = append(l.writes, ps...) }
 
@@ -205,5 +210,22 @@ func TestRolesAreRecordedAfterTheJointState(t *testing.T) {
 	l.pass(time.Second)
 	if len(l.writes) != 1 {
 		t.Errorf("%d writes, want 1", len(l.writes))
+	}
+}
+
+func TestFollowerDoesNothing(t *testing.T) {
+	l := newLeader(t, "c")
+	l.deposed = true
+	if r := l.Step(); r.Wait != 0 || r.Step.Reason != "" || len(l.writes) > 0 {
+		t.Errorf("%d writes, and %+v", len(l.writes), r)
+	}
+}
+
+func TestStatusIsRefreshedAfterTheProbe(t *testing.T) {
+	l := newLeader(t, "c")
+	l.Step()
+	l.commit()
+	if l.refreshes != 1 {
+		t.Errorf("%d refreshes, want 1", l.refreshes)
 	}
 }

@@ -1,0 +1,53 @@
+package consensus
+
+import (
+	"testing"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// lossyTransport is connected to all nodes but one.
+type lossyTransport struct {
+	nullTransport
+	lost *uint64
+}
+
+func (t lossyTransport) Connected(id uint64) bool { return id != *t.lost }
+
+// TestHandoverEnds lets a transfer fail, and checks for how long the leader holds a command back.
+// testdata/elections/slow-successor.txt has a handover that succeeds.
+func TestHandoverEnds(t *testing.T) {
+	for name, c := range map[string]struct {
+		commit      time.Duration
+		disconnects bool
+		want        time.Duration
+	}{
+		"fast commits":              {commit: 300 * time.Millisecond, want: 450 * time.Millisecond},
+		"slow commits":              {commit: time.Second, want: handoverCommits * time.Second},
+		"the successor disconnects": {commit: time.Second, disconnects: true, want: 450 * time.Millisecond},
+	} {
+		var lost uint64
+		l := newLab(t, 3, func(c *Config) { c.Transport = lossyTransport{lost: &lost} })
+		l.elect(1)
+		leader := l.cores[0]
+		leader.c.slowDisk.recordCommit(l.now, c.commit)
+		l.lose = func(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgTimeoutNow }
+		began, last := l.now, leader.c.lastIndex
+		successor := leader.c.transfer()
+		leader.c.propose(l.now, []*Proposal{{Data: []byte("x"), Deadline: l.now.Add(time.Hour), Done: func(any, error) {}}})
+		if c.disconnects {
+			lost = successor
+		}
+		l.runUntil(1000, func() bool {
+			if leader.c.lastIndex == last && !c.disconnects {
+				leader.c.transfer() // as the controller does
+			}
+			return leader.c.lastIndex > last
+		})
+		// Raft's own transfer, of one election timeout, may be under way when the handover ends.
+		if took := l.now.Sub(began); took < c.want || took > c.want+leader.c.cfg.electionTimeout() {
+			t.Errorf("%s: the command waited for %v, want %v", name, took, c.want)
+		}
+	}
+}
