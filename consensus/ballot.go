@@ -52,7 +52,7 @@ type ballot struct {
 	votes []uint64
 	// lateVote is the longest time that a late vote has taken since the last leader, or 0.
 	lateVote time.Duration
-	// extension is what lateVote adds to this ballot. A vote that is late for it doesn't reopen it.
+	// extension is the extra time of this ballot. It is fixed, so a late vote can't reopen it.
 	extension time.Duration
 }
 
@@ -195,7 +195,7 @@ func (c *core) campaignTerm() uint64 {
 // timeout. It does so only once in a term, since its rival may be unable to win.
 //
 // A voter with a slow disk grants both pre-votes much later, and at the same moment. So after a
-// late vote, the node yields for as long as such a vote may take, if its rival keeps asking.
+// late vote, the node yields while its rival keeps asking, for up to twice that vote's time.
 // Owned by the core.
 type tieBreaker struct {
 	// index and logTerm describe the end of the log in this node's latest request.

@@ -45,13 +45,13 @@ type Consensus interface {
 	Transfer() (to uint64)
 }
 
-// Cluster is what a node's store says about the members.
+// Cluster describes the members according to a node's store.
 type Cluster struct {
 	// Index is the last entry that the store has applied.
 	Index uint64
 	// Members must be at least as new as the store. Otherwise, a new member would count as removed.
 	Members consensus.Members
-	// Nodes and Size are those of a members.View, without what a members.Tracker observes.
+	// Nodes and Size are those of a members.View, without the observations of a members.Tracker.
 	Nodes []members.Node
 	Size  int
 	// Record writes the roles of Members to the store. It has no Ops if the store shows them.
@@ -83,7 +83,7 @@ type leadership struct {
 	term uint64
 	// write is the controller's only pending write, or nil.
 	write *write
-	// probed is when the last probe was applied. It is zero once a step has used that probe.
+	// probed is the time of the last applied probe. It is zero once a step has used that probe.
 	probed time.Time
 	// change is the last change that this leader has proposed, and changeIndex its place in the log.
 	change      members.Step
@@ -100,7 +100,7 @@ type write struct {
 
 // Report describes a call of Step.
 type Report struct {
-	// View is what the leader saw, and Step what it did. Step is idle if the leader only waited.
+	// View is the leader's input, and Step its action. Step is idle if the leader only waited.
 	// Both are zero if the node doesn't lead.
 	View members.View
 	Step members.Step
