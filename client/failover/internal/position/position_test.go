@@ -193,3 +193,16 @@ func TestExcess(t *testing.T) {
 		}
 	}
 }
+
+// A server without an append-only file, whose history the store knows, causes no sync.
+func TestNothingToRecord(t *testing.T) {
+	var dir memDir
+	r := Open("a", &dir)
+	v := failover.View{Register: failover.Register{ReplID: "y"}}
+	own := failover.Own{Master: true, ReplID: "y", ReplID2: "x"}
+	r.Update(&v, &own, Info{})
+	r.UpdateOrigin(&v, &own)
+	if dir.wanted != nil {
+		t.Errorf("the agent has written %s", dir.wanted)
+	}
+}
