@@ -2,7 +2,10 @@ package runner
 
 import (
 	"fmt"
+	"math"
+	"os"
 	"slices"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -27,25 +30,77 @@ type interruption struct {
 	// missed holds those of them that have not got the signal. They get SIGTERM when
 	// their parent has exited, because the parent can no longer stop them.
 	missed []int
+	// recent holds those of them that a trap may have started after the signal. They may
+	// not yet have called setsid or nohup, so they get no signal until settleRecent.
+	recent []int
+	// worked is the time for which the first process has since run new programs.
+	worked time.Duration
 }
 
-// noteSignal records that the command's process group gets sig.
-func (w *watchdog) noteSignal(sig syscall.Signal) {
-	programs := descendants(w.pid, w.earlier)
-	reached := func(pid int) bool {
-		// timeout(1) has its own process group. A script runs 'server &' with
-		// stdin from /dev/null, and makes it ignore Ctrl-C. A server in the foreground
-		// may ignore a signal because it is already shutting down.
-		deaf := ignores(pid, sig) && readsNull(pid)
-		return groupOf(pid) == w.pid && !deaf
-	}
-	w.interrupted = interruption{
+// never is a time after which no process has started.
+const never = time.Duration(math.MaxInt64)
+
+// noteSignal records that the command's process group gets sig. The signal may be older
+// than the processes that have started after since.
+func (w *watchdog) noteSignal(sig syscall.Signal, since time.Duration) {
+	in := &w.interrupted
+	*in = interruption{
 		signal:   sig,
 		at:       session.BootTime(),
-		stopping: w.interrupted.stopping || sig == syscall.SIGTERM,
-		programs: programs,
-		missed:   slices.DeleteFunc(slices.Clone(programs), reached),
+		stopping: in.stopping || sig == syscall.SIGTERM,
+		programs: descendants(w.pid, w.earlier),
 	}
+	for _, pid := range in.programs {
+		if mayBeYounger(pid, since) {
+			in.recent = append(in.recent, pid)
+		} else if !w.reaches(pid) {
+			in.missed = append(in.missed, pid)
+		}
+	}
+}
+
+// reaches reports whether the latest signal has reached a process, if that ran at the time.
+func (w *watchdog) reaches(pid int) bool {
+	// timeout(1) has its own process group. A script runs 'server &' with
+	// stdin from /dev/null, and makes it ignore Ctrl-C. A server in the foreground
+	// may ignore a signal because it is already shutting down.
+	deaf := ignores(pid, w.interrupted.signal) && readsNull(pid)
+	return groupOf(pid) == w.pid && !deaf
+}
+
+// noteWitnessed acts on a signal that has killed the witness.
+func (w *watchdog) noteWitnessed(sig syscall.Signal) {
+	if !w.exitNoted {
+		w.noteSignal(sig, w.witness.idleAt)
+	} else if sig == syscall.SIGQUIT {
+		w.kill()
+	}
+}
+
+// noteWork collects evidence, at each tick, that the command goes on after a signal. A
+// script that goes on after Ctrl-C gives none: it looks like one with a slow trap.
+func (w *watchdog) noteWork() {
+	in := &w.interrupted
+	if in.stopping || session.BootTime()-in.at > signalMemory {
+		return
+	}
+	isNew := func(pid int) bool { return !slices.Contains(in.programs, pid) || slices.Contains(in.recent, pid) }
+	switch in.signal {
+	case syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2:
+		if slices.ContainsFunc(childrenOf(strconv.Itoa(w.pid)), isNew) {
+			in.worked += watchdogTick
+		}
+	case syscall.SIGINT:
+		if isInteractive(w.pid) && sleeps(w.pid) {
+			*in = interruption{} // the shell is back at its prompt
+		}
+	}
+}
+
+// isInteractive reports whether a process is an interactive shell. Such a shell ignores
+// Ctrl-Z and Ctrl-\. A script may have inherited that.
+func isInteractive(pid int) bool {
+	return ignores(pid, syscall.SIGTSTP) && ignores(pid, syscall.SIGQUIT) && !ignores(os.Getpid(), syscall.SIGTSTP)
 }
 
 // noteExit decides whether a signal has ended the command's first process.
@@ -54,12 +109,14 @@ func (w *watchdog) noteExit() {
 	if in.stopping {
 		return
 	}
-	if w.exitedAt-in.at > signalMemory {
-		*in = interruption{} // the command has handled it, for example with a reload
+	reloaded := in.worked >= reloadWork && w.exit.Status == 0
+	if reloaded || w.exitedAt-in.at > signalMemory {
+		*in = interruption{} // the command has handled it
 	}
 	diedAlone := w.exit.Signal != 0 && w.exit.Signal != in.signal
 	if diedAlone && !w.start.Clean {
-		w.noteSignal(w.exit.Signal)
+		// bash runs its trap for EXIT just before it dies of a signal.
+		w.noteSignal(w.exit.Signal, w.witness.idleAt-watchdogTick)
 		in.missed = slices.Clone(in.programs)
 	}
 }
@@ -74,13 +131,17 @@ func (w *watchdog) remaining() []int {
 	if in.signal == 0 || w.killed && !holds {
 		return nil
 	}
+	if w.released && w.termed { // reportExit kills them
+		return nil
+	}
 	return slices.DeleteFunc(orphans(w.pid), func(pid int) bool {
 		return !slices.Contains(in.programs, pid) || w.isDaemon(pid)
 	})
 }
 
 // isDaemon reports whether a process was started with setsid, or with 'nohup ... &'.
-// nohup does not protect a process from SIGTERM.
+// nohup does not protect a process from SIGTERM, and leaves no trace in one that sets its
+// own action for SIGHUP.
 func (w *watchdog) isDaemon(pid int) bool {
 	own, _ := unix.Getsid(0)
 	if sid, err := unix.Getsid(pid); err == nil && sid != own {
@@ -88,12 +149,35 @@ func (w *watchdog) isDaemon(pid int) bool {
 	}
 	// Some servers ignore SIGHUP by themselves, such as Redis.
 	background := ignores(pid, syscall.SIGINT) || groupOf(pid) != w.pid
-	return !w.interrupted.stopping && background && ignores(pid, syscall.SIGHUP)
+	stopped := w.interrupted.stopping && !slices.Contains(w.interrupted.recent, pid)
+	return !stopped && background && ignores(pid, syscall.SIGHUP)
+}
+
+// settleRecent decides about the recent processes, which have had time to become daemons.
+// One in the background that the signal would have reached was started by a trap: had it
+// got the signal in its first moments, it would have exited by now. All others count as
+// programs of the command.
+func (w *watchdog) settleRecent() {
+	in := &w.interrupted
+	for _, pid := range in.recent {
+		missed := slices.Contains(in.missed, pid) || !w.reaches(pid)
+		switch {
+		case w.isDaemon(pid), !missed && readsNull(pid):
+			in.programs = slices.DeleteFunc(in.programs, func(p int) bool { return p == pid })
+		case missed:
+			in.missed = append(in.missed, pid)
+		}
+	}
+	in.recent = nil
 }
 
 // awaitsPrograms reports whether a program of the exited command still runs. It sends
 // SIGTERM to those that the signal has missed.
 func (w *watchdog) awaitsPrograms() bool {
+	isLong := session.BootTime()-w.exitedAt > quietWait
+	if isLong {
+		w.settleRecent()
+	}
 	pids := w.remaining()
 	if len(pids) == 0 {
 		return false
@@ -104,18 +188,38 @@ func (w *watchdog) awaitsPrograms() bool {
 	for _, pid := range pids {
 		w.stopIfMissed(pid)
 	}
-	if !w.namedProgram && session.BootTime()-w.exitedAt > quietWait {
+	if !isLong {
+		return true
+	}
+	w.listenToTerminal()
+	if !w.namedProgram {
 		w.namedProgram = true
-		w.warn(fmt.Sprintf("%s has exited; waiting for %s, which it has started", w.start.Args[0], describe(pids[0])))
+		text := fmt.Sprintf("%s has exited; waiting for %s, which it has started", w.start.Args[0], describe(pids[0]))
+		if !w.ending && (w.start.Foreground || w.start.Forwards) {
+			text += `; Ctrl-\ or SIGQUIT kills it`
+		}
+		w.warn(text)
 	}
 	return true
+}
+
+// listenToTerminal starts a witness for Ctrl-\, which the remaining programs may ignore.
+// Where the guard can't list processes, it would wait for that witness too.
+func (w *watchdog) listenToTerminal() {
+	switch {
+	case !w.start.Foreground || w.killed || !listsProcesses:
+	case w.groupGone:
+		w.witness.join(0)
+	default:
+		w.witness.join(w.pid)
+	}
 }
 
 // stopIfMissed sends SIGTERM to a process that the signal has missed. If the process is
 // in another group than the command, all of that group gets it.
 func (w *watchdog) stopIfMissed(pid int) {
 	in := &w.interrupted
-	if !slices.Contains(in.missed, pid) {
+	if !slices.Contains(in.missed, pid) || slices.Contains(in.recent, pid) {
 		return
 	}
 	group := groupOf(pid)

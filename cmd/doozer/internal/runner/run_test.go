@@ -266,7 +266,7 @@ func TestOldSignal(t *testing.T) {
 		{syscall.SIGTERM, time.Hour, true},
 	} {
 		w := &watchdog{running: running{start: &launch{}, exit: &Exit{}}}
-		w.noteSignal(c.signal)
+		w.noteSignal(c.signal, never)
 		w.exitedAt = w.interrupted.at + c.age
 		w.noteExit()
 		if counts := w.interrupted.signal != 0; counts != c.counts {

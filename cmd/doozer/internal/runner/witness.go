@@ -3,6 +3,9 @@ package runner
 import (
 	"os"
 	"syscall"
+	"time"
+
+	"github.com/doozer-store/doozer/client/session"
 )
 
 // witness is an idle process in the command's process group. A signal to the group
@@ -15,12 +18,15 @@ type witness struct {
 	// failed is set if the witness can't run, as in an image without a shell. Such an
 	// image has no scripts either.
 	failed bool
+	// idleAt is the latest time at which the witness had certainly not got a signal.
+	idleAt time.Duration
 }
 
 // witnessScript turns SIGQUIT into a status, because that signal would dump a core.
 const witnessScript = "trap 'exit 131' QUIT; read doozer_witness; exit 0"
 
-// join starts the witness in a process group, unless it already runs.
+// join starts the witness in a process group, unless it already runs. Group 0 is a new
+// one in the foreground of the terminal.
 func (w *witness) join(group int) {
 	if w.pid != 0 || w.failed {
 		return
@@ -30,9 +36,10 @@ func (w *witness) join(group int) {
 		return
 	}
 	defer r.Close()
+	w.idleAt = session.BootTime()
 	pid, err := syscall.ForkExec("/bin/sh", []string{"sh", "-c", witnessScript}, &syscall.ProcAttr{
 		Files: []uintptr{r.Fd()},
-		Sys:   &syscall.SysProcAttr{Setpgid: true, Pgid: group},
+		Sys:   &syscall.SysProcAttr{Setpgid: true, Pgid: group, Foreground: group == 0},
 	})
 	if err != nil {
 		input.Close()
@@ -41,6 +48,15 @@ func (w *witness) join(group int) {
 	}
 	w.pid = pid
 	w.input = input
+}
+
+// check advances idleAt. A signal wakes the witness at once, but on a busy machine, a trap
+// may run long before the witness exits.
+func (w *witness) check() {
+	now := session.BootTime()
+	if w.pid != 0 && sleeps(w.pid) {
+		w.idleAt = now
+	}
 }
 
 // ask makes the witness exit. It first acts on a signal that it has already got.
