@@ -5,7 +5,6 @@ import (
 	"math"
 	"os"
 	"slices"
-	"strconv"
 	"syscall"
 	"time"
 
@@ -33,8 +32,6 @@ type interruption struct {
 	// recent holds those of them that a trap may have started after the signal. They may
 	// not yet have called setsid or nohup, so they get no signal until settleRecent.
 	recent []int
-	// worked is the time for which the first process has since run new programs.
-	worked time.Duration
 }
 
 // never is a time after which no process has started.
@@ -77,23 +74,15 @@ func (w *watchdog) noteWitnessed(sig syscall.Signal) {
 	}
 }
 
-// noteWork collects evidence, at each tick, that the command goes on after a signal. A
-// script that goes on after Ctrl-C gives none: it looks like one with a slow trap.
-func (w *watchdog) noteWork() {
+// notePrompt forgets Ctrl-C if an interactive shell is back at its prompt. A script that goes
+// on after a signal gives no such sign: it looks like one with a slow trap.
+func (w *watchdog) notePrompt() {
 	in := &w.interrupted
-	if in.stopping || session.BootTime()-in.at > signalMemory {
+	if in.stopping || in.signal != syscall.SIGINT || session.BootTime()-in.at > signalMemory {
 		return
 	}
-	isNew := func(pid int) bool { return !slices.Contains(in.programs, pid) || slices.Contains(in.recent, pid) }
-	switch in.signal {
-	case syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2:
-		if slices.ContainsFunc(childrenOf(strconv.Itoa(w.pid)), isNew) {
-			in.worked += watchdogTick
-		}
-	case syscall.SIGINT:
-		if isInteractive(w.pid) && sleeps(w.pid) {
-			*in = interruption{} // the shell is back at its prompt
-		}
+	if isInteractive(w.pid) && sleeps(w.pid) {
+		*in = interruption{}
 	}
 }
 
@@ -109,8 +98,7 @@ func (w *watchdog) noteExit() {
 	if in.stopping {
 		return
 	}
-	reloaded := in.worked >= reloadWork && w.exit.Status == 0
-	if reloaded || w.exitedAt-in.at > signalMemory {
+	if w.exitedAt-in.at > signalMemory {
 		*in = interruption{} // the command has handled it
 	}
 	diedAlone := w.exit.Signal != 0 && w.exit.Signal != in.signal

@@ -137,34 +137,30 @@ func TestTrapOutrunsGuard(t *testing.T) {
 // reloading starts a program that survives SIGHUP, and ignores Ctrl-C.
 const reloading = `sh -c 'trap : HUP; echo $$ >pid; while :; do sleep 0.1; done' & `
 
-// A script that goes on after a reload, and succeeds, has exited normally. Any other may
-// have run a slow trap.
+// A script that exits soon after a signal may have run a slow trap, whatever its status.
 func TestExitAfterSignal(t *testing.T) {
 	t.Parallel()
 	tests := make(map[string]func(*testing.T))
 	for _, c := range []struct {
 		name, then string
 		signal     syscall.Signal
-		outlives   bool
 	}{
-		{"reload", "sleep 2; exit 0", syscall.SIGHUP, true},
-		{"failure", "sleep 2; exit 1", syscall.SIGHUP, false},
-		{"no further work", "exit 0", syscall.SIGHUP, false},
-		{"Ctrl-C", "sleep 2; exit 0", syscall.SIGINT, false},
+		{"success", "sleep 2; exit 0", syscall.SIGHUP},
+		{"failure", "sleep 2; exit 1", syscall.SIGHUP},
+		{"no further work", "exit 0", syscall.SIGHUP},
+		{"Ctrl-C", "sleep 2; exit 0", syscall.SIGINT},
 	} {
 		tests[c.name] = func(t *testing.T) {
 			s := newScript(t, "trap : HUP INT; "+reloading+"echo >ready; wait; "+c.then)
-			if !c.outlives {
-				s.guard.warn = func(string) { syscall.Kill(s.program(), syscall.SIGKILL) }
-			}
+			s.guard.warn = func(string) { syscall.Kill(s.program(), syscall.SIGKILL) }
 			s.Started = func(pid int) {
 				s.await("ready")
 				s.program()
 				until(func() bool { return sleeps(pid) })
 				s.signals <- c.signal
 			}
-			if got := s.run(); got != c.outlives {
-				t.Errorf("the program has outlived the script: %t", got)
+			if s.run() {
+				t.Error("the program has outlived the script")
 			}
 		}
 	}
