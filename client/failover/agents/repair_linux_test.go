@@ -156,7 +156,7 @@ func TestRepairKeepsFiveEnds(t *testing.T) {
 func TestRepairInKubernetes(t *testing.T) {
 	t.Parallel()
 	const recipe = "../../../packaging/kubernetes/redis/"
-	if !strings.Contains(readGlob(t, recipe+"kustomization.yaml")[0], "[redis.conf, doozer-redis-repair]") {
+	if !strings.Contains(readGlob(t, recipe+"kustomization.yaml")[0], "[redis.conf, repair-aof]") {
 		t.Error("the ConfigMap lacks the script")
 	}
 	line := regexp.MustCompile(`- (.*); exec redis-server `).FindStringSubmatch(readGlob(t, recipe+"redis.yaml")[0])

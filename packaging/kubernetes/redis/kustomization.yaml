@@ -4,4 +4,4 @@ kind: Kustomization
 resources: [redis.yaml]
 components: [../image, image]
 # A change of these files starts a rollout.
-configMapGenerator: [{name: doozer-redis, files: [redis.conf, doozer-redis-repair]}]
+configMapGenerator: [{name: doozer-redis, files: [redis.conf, repair-aof]}]

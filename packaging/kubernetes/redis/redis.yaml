@@ -79,7 +79,7 @@ spec:
           command:
             - sh
             - -c
-            - sh /etc/redis/doozer-redis-repair /data/appendonlydir; exec redis-server /etc/redis/redis.conf "$@"
+            - sh /etc/redis/repair-aof /data/appendonlydir; exec redis-server /etc/redis/redis.conf "$@"
             - redis
           env:
             # For 'kubectl exec doozer-redis-0 -c redis -- redis-cli'.
