@@ -11,6 +11,7 @@ import (
 // Parse is like time.ParseDuration, but also accepts whole days of 24 hours, as in 7d.
 func Parse(text string) (time.Duration, error) {
 	if days, ok := strings.CutSuffix(text, "d"); ok {
+		days = strings.TrimPrefix(days, "+")
 		if n, err := strconv.ParseUint(days, 10, 16); err == nil { // 16 bits can't overflow the result
 			return time.Duration(n) * 24 * time.Hour, nil
 		}
