@@ -192,3 +192,44 @@ func TestStalledConfiguration(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// A server must not join unchecked, so the first check waits for the disk.
+func TestSlowConfigurationBeforeJoining(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "redis.conf")
+	if err := syscall.Mkfifo(path, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	time.AfterFunc(time.Second, func() { os.WriteFile(path, []byte("replicaof h 1"), 0o600) })
+	var f fenceCheck
+	if c, _ := f.read(path, false); c.source != "h 1" {
+		t.Errorf("the configuration is %+v", c)
+	}
+}
+
+// Each new file can leave zeros in the append-only file at a power cut. So the floor is written only
+// while the store is lost, and only if there is one.
+func TestFloorIsWrittenOnlyInOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := fakestore.New().Client()
+		follower, err := failover.Follow(t.Context(), st, "g")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer follower.Close()
+		file := stall.NewFile(nil, func([]byte) error { return nil })
+		f := openFloor(&env{f: follower, records: records{floorFile: file}})
+		go f.run(t.Context())
+		f.record()
+		f.raise(failover.Held{ReplID: "x", Offset: 7})
+		time.Sleep(time.Minute)
+		if data := file.Stored(); data != nil {
+			t.Errorf("while the store responds, the file has %s", data)
+		}
+		st.Cut()
+		time.Sleep(time.Minute)
+		if got := openFloor(f.env).known.Offset; got != 7 {
+			t.Errorf("in an outage, the file has the offset %d, want 7", got)
+		}
+	})
+}
