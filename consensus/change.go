@@ -184,6 +184,10 @@ func (c *core) transfer() uint64 {
 // successor needs one sync to catch up and one for its vote, and syncs vary.
 const handoverCommits = 4
 
+// handoverTimeouts is the number of election timeouts after which a handover gives up on a
+// silent caller or successor.
+const handoverTimeouts = 2
+
 // handover keeps a leader from proposing entries while a successor with a slow disk takes over.
 // Raft does that only for an election timeout. After one more entry, the successor would lack a
 // part of the log, and could not win the election. Owned by the core.
@@ -191,19 +195,44 @@ type handover struct {
 	// term and index describe the end of the log when the handover began.
 	term, index uint64
 	until       time.Time
+	// requested is the time of the last call of begin.
+	requested time.Time
 }
 
-// begin begins a handover if commits are slow. A repeated call doesn't prolong it, so a successor
-// that fails can't stop the writes for good.
+// begin begins or continues a handover if commits are slow. A repeated call doesn't move its end,
+// so a successor that fails can't stop the writes for good.
 func (h *handover) begin(c *core) {
 	if c.commitsAreSlow() && h.index != c.lastIndex {
 		wait := handoverCommits * min(c.slowDisk.lastLatency(), slowestVote)
 		*h = handover{term: c.term, index: c.lastIndex, until: c.now.Add(wait)}
 	}
+	h.requested = c.now
 }
 
+// isActive reports whether the leader must hold entries back. That is of use only while the
+// transfer is repeated, since raft abandons it, and while the successor may still take over.
 func (h *handover) isActive(c *core) bool {
-	return h.term == c.term && c.now.Before(h.until) && c.cfg.Transport.Connected(c.successor)
+	if h.term != c.term || !c.now.Before(h.until) || !c.cfg.Transport.Connected(c.successor) {
+		return false
+	}
+	recently := c.now.Add(-handoverTimeouts * c.cfg.electionTimeout())
+	if h.requested.Before(recently) {
+		return false
+	}
+	// A successor responds to heartbeats while it catches up. Then it is silent while it stores
+	// its vote.
+	return c.lastResponse[c.successor].After(recently) || c.storedBy(c.successor) == c.lastIndex
+}
+
+// storedBy returns the last index that this leader knows to be on the disk of a member.
+func (c *core) storedBy(member uint64) uint64 {
+	var stored uint64
+	c.raw.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		if id == member {
+			stored = pr.Match
+		}
+	})
+	return stored
 }
 
 // bestSuccessor returns one of the connected voters, or 0. It prefers voters that responded

@@ -18,29 +18,48 @@ func (t lossyTransport) Connected(id uint64) bool { return id != *t.lost }
 // TestHandoverEnds lets a transfer fail, and checks for how long the leader holds a command back.
 // testdata/elections/slow-successor.txt has a handover that succeeds.
 func TestHandoverEnds(t *testing.T) {
+	const timeout = 450 * time.Millisecond // until raft abandons a transfer
 	for name, c := range map[string]struct {
-		commit      time.Duration
-		disconnects bool
-		want        time.Duration
+		commit                             time.Duration
+		abandoned, disconnects, lags, hung bool
+		want                               time.Duration
 	}{
-		"fast commits":              {commit: 300 * time.Millisecond, want: 450 * time.Millisecond},
-		"slow commits":              {commit: time.Second, want: handoverCommits * time.Second},
-		"the successor disconnects": {commit: time.Second, disconnects: true, want: 450 * time.Millisecond},
+		"fast commits":                      {commit: 300 * time.Millisecond, want: timeout},
+		"slow commits":                      {commit: time.Second, want: handoverCommits * time.Second},
+		"nobody repeats the transfer":       {commit: time.Second, abandoned: true, want: handoverTimeouts * timeout},
+		"the successor disconnects":         {commit: time.Second, abandoned: true, disconnects: true, want: timeout},
+		"the successor catches up slowly":   {commit: time.Second, lags: true, want: handoverCommits * time.Second},
+		"the successor hangs while it lags": {commit: time.Second, lags: true, hung: true, want: handoverTimeouts * timeout},
 	} {
 		var lost uint64
 		l := newLab(t, 3, func(c *Config) { c.Transport = lossyTransport{lost: &lost} })
 		l.elect(1)
 		leader := l.cores[0]
+		propose := func() {
+			leader.c.propose(l.now, []*Proposal{{Data: []byte("x"), Deadline: l.now.Add(time.Hour), Done: func(any, error) {}}})
+		}
+		if c.lags {
+			l.lose = func(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgApp }
+			before := leader.c.lastIndex
+			propose()
+			l.runUntil(1000, func() bool { return leader.c.lastIndex > before })
+			leader.c.limits.Pipeline = 2 // the uncommitted entry must not hold the next one back
+		}
 		leader.c.slowDisk.recordCommit(l.now, c.commit)
-		l.lose = func(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgTimeoutNow }
 		began, last := l.now, leader.c.lastIndex
 		successor := leader.c.transfer()
-		leader.c.propose(l.now, []*Proposal{{Data: []byte("x"), Deadline: l.now.Add(time.Hour), Done: func(any, error) {}}})
+		l.lose = func(m *raftpb.Message) bool {
+			if c.hung && m.GetTo() == successor {
+				return true
+			}
+			return m.GetType() == raftpb.MsgTimeoutNow || c.lags && m.GetType() == raftpb.MsgApp
+		}
+		propose()
 		if c.disconnects {
 			lost = successor
 		}
 		l.runUntil(1000, func() bool {
-			if leader.c.lastIndex == last && !c.disconnects {
+			if leader.c.lastIndex == last && !c.abandoned {
 				leader.c.transfer() // as the controller does
 			}
 			return leader.c.lastIndex > last

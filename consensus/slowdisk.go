@@ -5,7 +5,6 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
-	"go.etcd.io/raft/v3/tracker"
 )
 
 // HungAfter is the duration of a write to the log from which a disk counts as hung, and
@@ -101,15 +100,7 @@ func (s *slowDiskGuard) check(c *core) {
 }
 
 // isOutrun reports whether an entry is committed that this leader has not stored.
-func (c *core) isOutrun() bool {
-	var stored uint64
-	c.raw.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		if id == c.cfg.ID {
-			stored = pr.Match
-		}
-	})
-	return c.pending.commit.Load() > stored
-}
+func (c *core) isOutrun() bool { return c.pending.commit.Load() > c.storedBy(c.cfg.ID) }
 
 // probeDisks proposes an empty entry, unless the followers already have one to store.
 func (c *core) probeDisks() {
