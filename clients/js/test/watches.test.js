@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { readFileSync } from 'node:fs'
 import { describe, it } from 'node:test'
 import { DeniedError, UnavailableError } from 'doozer'
@@ -77,6 +78,32 @@ describe('follow', () => {
     assert.equal(files.get('/a').text, 'old')
     reply = () => snapshot(6, [])
     await until(t, () => files.size === 0)
+  })
+
+  it('keeps a second connection only if the program makes calls', async (t) => {
+    const sockets = []
+    const record = ({ request }) => request.path === '/v1/status' && sockets.push(request.socket)
+    subscribe('http.client.response.finish', record)
+    t.after(() => unsubscribe('http.client.response.finish', record))
+    const { store, path } = setUp(t)
+    const writer = setUp(t, { discover: false }).store
+    const files = await store.follow(path)
+    async function changeAfter(duration) {
+      suspend(t, duration)
+      const rev = await writer.set(path, duration)
+      await until(t, () => files.get(path)?.rev === rev)
+    }
+    await until(t, () => sockets.length === 1)
+    for (const duration of [20_000, 15_000]) {
+      await changeAfter(duration)
+      await store.get(path)
+    }
+    await until(t, () => sockets.length === 2)
+    await changeAfter(0)
+    assert.ok(!sockets[1].destroyed, 'a program that makes calls has lost its connection')
+    await changeAfter(35_000)
+    await until(t, () => sockets.length === 3)
+    await until({ signal: AbortSignal.timeout(20_000) }, () => sockets[2].destroyed)
   })
 
   it('closes its connection', async (t) => {

@@ -7,10 +7,13 @@ import threading
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 import doozer
+from doozer._connection import Connection
+from doozer._runtime import now
 
 from .support import PATIENCE, Doozerd, eventually
 
@@ -29,6 +32,35 @@ def test_watch(store: doozer.Client, name: str) -> None:
     assert texts(first.files) == {a: "1"} and first.changed == {a}
     assert texts(second.files) == {b: "2"} and second.changed == {a, b}
     watch.close()
+
+
+def test_discovery_keeps_a_connection_only_for_calls(
+    node: Doozerd, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    asked: list[Connection] = []
+    send, path = Connection.send, f"/{name}"
+    timeout = 70 + PATIENCE  # the clock will jump
+
+    def record(connection: Connection, method: str, url: str, *args: Any) -> None:
+        send(connection, method, url, *args)
+        if url == "/v1/status":
+            asked.append(connection)
+
+    def change_at(seconds: int) -> None:
+        monkeypatch.setattr("doozer._transport.now", lambda: now() + seconds)
+        with doozer.Client(node.url, timeout=timeout, discover=False) as writer:
+            writer.set(path, seconds)
+        eventually(lambda: texts(files) == {path: str(seconds)})
+
+    monkeypatch.setattr(Connection, "send", record)
+    with doozer.Client(node.url, timeout=timeout) as store:
+        files = store.follow(path)
+        for seconds in (20, 35):
+            change_at(seconds)
+            store.get(path)
+        assert len(asked) == 2 and asked[1].is_reusable()
+        change_at(70)
+        eventually(lambda: len(asked) == 3 and asked[2]._sock.fileno() == -1)
 
 
 def test_bad_glob(store: doozer.Client) -> None:
