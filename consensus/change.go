@@ -184,8 +184,8 @@ func (c *core) transfer() uint64 {
 // successor needs one sync to catch up and one for its vote, and syncs vary.
 const handoverCommits = 4
 
-// handoverTimeouts is the number of election timeouts after which a handover gives up on a
-// silent caller or successor.
+// handoverTimeouts is the number of election timeouts for which a handover waits for the transfer
+// to be repeated.
 const handoverTimeouts = 2
 
 // handover keeps a leader from proposing entries while a successor with a slow disk takes over.
@@ -209,19 +209,20 @@ func (h *handover) begin(c *core) {
 	h.requested = c.now
 }
 
-// isActive reports whether the leader must hold entries back. That is of use only while the
-// transfer is repeated, since raft abandons it, and while the successor may still take over.
+// isActive reports whether the leader must hold entries back.
+//
+// A successor responds to heartbeats while it catches up. Waiting for it is of use only while the
+// transfer is repeated, since raft abandons it. Then the successor is silent while it stores its
+// vote, and needs no further request. One that is silent without the whole log has failed.
 func (h *handover) isActive(c *core) bool {
 	if h.term != c.term || !c.now.Before(h.until) || !c.cfg.Transport.Connected(c.successor) {
 		return false
 	}
-	recently := c.now.Add(-handoverTimeouts * c.cfg.electionTimeout())
-	if h.requested.Before(recently) {
-		return false
+	timeout := c.cfg.electionTimeout()
+	if c.now.Sub(c.lastResponse[c.successor]) < timeout {
+		return c.now.Sub(h.requested) < handoverTimeouts*timeout
 	}
-	// A successor responds to heartbeats while it catches up. Then it is silent while it stores
-	// its vote.
-	return c.lastResponse[c.successor].After(recently) || c.storedBy(c.successor) == c.lastIndex
+	return h.index == c.lastIndex && c.storedBy(c.successor) == h.index
 }
 
 // storedBy returns the last index that this leader knows to be on the disk of a member.

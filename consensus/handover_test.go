@@ -29,7 +29,7 @@ func TestHandoverEnds(t *testing.T) {
 		"nobody repeats the transfer":       {commit: time.Second, abandoned: true, want: handoverTimeouts * timeout},
 		"the successor disconnects":         {commit: time.Second, abandoned: true, disconnects: true, want: timeout},
 		"the successor catches up slowly":   {commit: time.Second, lags: true, want: handoverCommits * time.Second},
-		"the successor hangs while it lags": {commit: time.Second, lags: true, hung: true, want: handoverTimeouts * timeout},
+		"the successor hangs while it lags": {commit: time.Second, lags: true, hung: true, want: timeout},
 	} {
 		var lost uint64
 		l := newLab(t, 3, func(c *Config) { c.Transport = lossyTransport{lost: &lost} })
@@ -68,5 +68,24 @@ func TestHandoverEnds(t *testing.T) {
 		if took := l.now.Sub(began); took < c.want || took > c.want+leader.c.cfg.electionTimeout() {
 			t.Errorf("%s: the command waited for %v, want %v", name, took, c.want)
 		}
+	}
+}
+
+// TestHandoverDoesNotResume lets the successor of an abandoned transfer hang later.
+func TestHandoverDoesNotResume(t *testing.T) {
+	l := newLab(t, 3, nil)
+	l.elect(1)
+	leader := l.cores[0].c
+	leader.slowDisk.recordCommit(l.now, 10*time.Second)
+	l.lose = func(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgTimeoutNow }
+	successor := leader.transfer()
+	l.runUntil(1000, func() bool { return !leader.handover.isActive(leader) })
+
+	l.lose = func(m *raftpb.Message) bool { return m.GetTo() == successor }
+	leader.propose(l.now, []*Proposal{{Data: []byte("x"), Deadline: l.now.Add(time.Hour), Done: func(any, error) {}}})
+	end := l.now.Add(handoverTimeouts * leader.cfg.electionTimeout())
+	l.runUntil(1000, func() bool { return l.now.After(end) })
+	if leader.handover.isActive(leader) {
+		t.Error("the leader holds entries back for a successor that lacks one")
 	}
 }
