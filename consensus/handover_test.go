@@ -77,8 +77,8 @@ func TestHandoverDoesNotResume(t *testing.T) {
 	l.elect(1)
 	leader := l.cores[0].c
 	leader.slowDisk.recordCommit(l.now, 10*time.Second)
-	l.lose = func(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgTimeoutNow }
 	successor := leader.transfer()
+	l.lose = func(m *raftpb.Message) bool { return m.GetTo() == successor && m.GetType() != raftpb.MsgHeartbeat }
 	l.runUntil(1000, func() bool { return !leader.handover.isActive(leader) })
 
 	l.lose = func(m *raftpb.Message) bool { return m.GetTo() == successor }
