@@ -108,8 +108,8 @@ func (d *simDir) flush() {
 	clear(d.writes)
 }
 
-// cut cuts the power. A write in progress may have reached the disk, and the one that is made in
-// place may be torn.
+// cut cuts the power. A write in progress may have reached the disk, and a write in place may
+// be torn.
 func (d *simDir) cut() (torn bool) {
 	for _, name := range slices.Sorted(maps.Keys(d.writes)) {
 		switch {

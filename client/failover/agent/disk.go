@@ -111,11 +111,11 @@ func writeFile(path string, data []byte) error {
 const sector = 512
 
 // writeInPlace is like writeFile for a JSON object that changes every few seconds. A new file
-// would make ext4 commit its journal, and with it a size of the append-only file whose data is
-// not on disk yet. After a power cut, that file would end in zeros, and Redis would not start.
+// would make ext4 commit its journal, which has the size of the append-only file but not its newest
+// data. After a power cut, that file would end in zeros, and Redis would not start.
 //
-// If the write is torn, the old and the new object are both lost. That is safe only for a record
-// that speaks for its server.
+// If the write is torn, the old and the new object are both lost. That is safe only for the
+// position: without it, a server can't win an election.
 func writeInPlace(path string, object []byte) error {
 	data := seal(object)
 	st, err := os.Stat(path)
