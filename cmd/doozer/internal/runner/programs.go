@@ -24,6 +24,8 @@ type interruption struct {
 	at     time.Duration
 	// stopping is set if this signal or an earlier one was SIGTERM.
 	stopping bool
+	// crashed is set if the signal has reached only the first process, and has killed it.
+	crashed bool
 	// programs holds the processes of the command at that time.
 	programs []int
 	// missed holds those of them that have not got the signal. They get SIGTERM when
@@ -106,6 +108,7 @@ func (w *watchdog) noteExit() {
 		// bash runs its trap for EXIT just before it dies of a signal.
 		w.noteSignal(w.exit.Signal, w.witness.idleAt-watchdogTick)
 		in.missed = slices.Clone(in.programs)
+		in.crashed = true
 	}
 }
 
@@ -176,6 +179,7 @@ func (w *watchdog) awaitsPrograms() bool {
 	for _, pid := range pids {
 		w.stopIfMissed(pid)
 	}
+	w.killAfterGrace(pids)
 	if !isLong {
 		return true
 	}
@@ -189,6 +193,27 @@ func (w *watchdog) awaitsPrograms() bool {
 		w.warn(text)
 	}
 	return true
+}
+
+// killAfterGrace kills the programs that have outlived the first process by the grace. Without
+// a grace, it does so only after a crash, which would otherwise keep a standby waiting for ever.
+func (w *watchdog) killAfterGrace(pids []int) {
+	grace := w.start.Grace
+	if grace == 0 && w.interrupted.crashed {
+		grace = crashGrace
+	}
+	if grace == 0 || session.BootTime()-w.exitedAt < grace {
+		return
+	}
+	if !listsProcesses {
+		w.signalGroup(syscall.SIGKILL)
+		return
+	}
+	for _, pid := range pids {
+		if !slices.Contains(w.interrupted.recent, pid) {
+			send(pid, syscall.SIGKILL)
+		}
+	}
 }
 
 // listenToTerminal starts a witness for Ctrl-\, which the remaining programs may ignore.

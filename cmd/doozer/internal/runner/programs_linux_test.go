@@ -185,6 +185,38 @@ func TestInterruptAtPrompt(t *testing.T) {
 // stubborn starts a program that only SIGKILL ends.
 const stubborn = `sh -c 'trap "" TERM; echo $$ >pid; exec sleep 100' & `
 
+// The workers of a server that has crashed may ignore SIGTERM. They must not keep the Hold.
+func TestCrashEndsWithinGrace(t *testing.T) {
+	t.Parallel()
+	need.Program(t, "setsid")
+	graces := []time.Duration{time.Second}
+	if need.AtLeast(need.All) {
+		graces = append(graces, 0)
+	}
+	tests := make(map[string]func(*testing.T))
+	for _, grace := range graces {
+		tests[grace.String()] = func(t *testing.T) {
+			s := newScript(t, "setsid sh -c 'echo $$ >daemon; exec sleep 100' & "+stubborn+awaitSignal)
+			s.guard.warn = func(string) {}
+			s.Grace = grace
+			var daemon int
+			s.Started = func(pid int) {
+				s.program()
+				daemon, _ = strconv.Atoi(s.await("daemon"))
+				syscall.Kill(pid, syscall.SIGKILL)
+			}
+			began := time.Now()
+			if s.run() || time.Since(began) > time.Minute {
+				t.Error("the worker was not killed")
+			}
+			if daemon == 0 || syscall.Kill(daemon, syscall.SIGKILL) != nil {
+				t.Error("the daemon was killed")
+			}
+		}
+	}
+	together(t, tests)
+}
+
 // If the Hold is gone, the next holder may already run, so nothing waits for the deadline.
 func TestLostKillsTheRest(t *testing.T) {
 	for _, order := range []string{"Lost", "Stop"} {
