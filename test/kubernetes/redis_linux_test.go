@@ -137,6 +137,7 @@ func testRedisQueue(n namespace) {
 		n.await("its agent killed it", inPod+"redis history")
 		n.awaitReplicas(2)
 	})
+	n.crashStep("torn file", tearMastersFile)
 	n.crashStep("pod deleted by force", deleteMaster("kubectl delete pod %s --force --grace-period 0"))
 	n.crashStep("dead machine", func(n namespace) {
 		n.run(inPod + "cluster ready --wait 5m")
@@ -148,6 +149,17 @@ func testRedisQueue(n namespace) {
 		shell{T: n.T}.run("./sandbox --cut %s", machine[1:])
 		n.awaitReplicas(1)
 	})
+}
+
+// tearMastersFile kills the master, and leaves zeros at the end of its file, as a power cut does.
+func tearMastersFile(n namespace) {
+	pod := n.redisMaster()
+	pid := n.run(inRedis+`redis-cli INFO server | sed -n 's/^process_id://p' | tr -d '\r'`, pod)
+	const tear = "for f in /data/appendonlydir/*.incr.aof; do head -c 1500 /dev/zero >>$f; done"
+	// The end of Redis can end the command too.
+	n.run(inRedis+"sh -c 'kill -STOP %s; %s; kill -9 %[2]s' || true", pod, pid, tear)
+	n.await("", inRedis+"sh -c 'test -s /data/appendonlydir/torn-*'", pod)
+	n.awaitReplicas(2)
 }
 
 // changeRedisPassword types the steps of docs/redis-operations.md. While both passwords are valid,
