@@ -1,10 +1,12 @@
 package runner
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"os"
 	"slices"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -24,8 +26,6 @@ type interruption struct {
 	at     time.Duration
 	// stopping is set if this signal or an earlier one was SIGTERM.
 	stopping bool
-	// crashed is set if the signal has reached only the first process, and has killed it.
-	crashed bool
 	// programs holds the processes of the command at that time.
 	programs []int
 	// missed holds those of them that have not got the signal. They get SIGTERM when
@@ -35,6 +35,10 @@ type interruption struct {
 	// not yet have called setsid or nohup, so they get no signal until settleRecent.
 	recent []int
 }
+
+// requests holds the signals by which people ask a program to stop or to reload. A process
+// that dies of another signal has crashed.
+var requests = []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGUSR1, syscall.SIGUSR2}
 
 // never is a time after which no process has started.
 const never = time.Duration(math.MaxInt64)
@@ -108,7 +112,6 @@ func (w *watchdog) noteExit() {
 		// bash runs its trap for EXIT just before it dies of a signal.
 		w.noteSignal(w.exit.Signal, w.witness.idleAt-watchdogTick)
 		in.missed = slices.Clone(in.programs)
-		in.crashed = true
 	}
 }
 
@@ -195,14 +198,33 @@ func (w *watchdog) awaitsPrograms() bool {
 	return true
 }
 
-// killAfterGrace kills the programs that have outlived the first process by the grace. Without
-// a grace, it does so only after a crash, which would otherwise keep a standby waiting for ever.
-func (w *watchdog) killAfterGrace(pids []int) {
-	grace := w.start.Grace
-	if grace == 0 && w.interrupted.crashed {
-		grace = crashGrace
+// grace returns the time between SIGTERM and SIGKILL for the programs of the exited command,
+// or 0 if there is no limit. Only SIGTERM and a crash begin it: after another signal, a server
+// may only have reloaded. A crash always has a limit, or a standby could wait for ever.
+func (w *watchdog) grace() time.Duration {
+	crashed := w.exit.Signal != 0 && !slices.Contains(requests, w.exit.Signal)
+	switch {
+	case crashed:
+		return cmp.Or(w.start.Grace, crashGrace)
+	case w.interrupted.stopping:
+		return w.start.Grace
 	}
-	if grace == 0 || session.BootTime()-w.exitedAt < grace {
+	return 0
+}
+
+// killAfterGrace kills the remaining programs when their grace has passed. The grace does
+// not begin while one of them is recent, because it may not have got SIGTERM yet.
+func (w *watchdog) killAfterGrace(pids []int) {
+	in := &w.interrupted
+	isRecent := func(pid int) bool { return slices.Contains(in.recent, pid) }
+	if w.grace() == 0 || slices.ContainsFunc(pids, isRecent) {
+		return
+	}
+	now := session.BootTime()
+	if w.graceEnd == 0 {
+		w.graceEnd = now + w.grace()
+	}
+	if now < w.graceEnd {
 		return
 	}
 	if !listsProcesses {
@@ -210,9 +232,9 @@ func (w *watchdog) killAfterGrace(pids []int) {
 		return
 	}
 	for _, pid := range pids {
-		if !slices.Contains(w.interrupted.recent, pid) {
-			send(pid, syscall.SIGKILL)
-		}
+		// Its children become orphans, also those that it has started since the signal.
+		in.programs = append(in.programs, childrenOf(strconv.Itoa(pid))...)
+		send(pid, syscall.SIGKILL)
 	}
 }
 

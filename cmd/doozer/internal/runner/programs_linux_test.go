@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"fmt"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -115,6 +116,7 @@ func TestTrapOutrunsGuard(t *testing.T) {
 	} {
 		tests[c.name] = func(t *testing.T) {
 			s := newScript(t, "trap '"+c.program+" & echo $! >pid; exit 1' INT TERM; "+awaitSignal)
+			s.Grace = time.Millisecond // must not end a program that may become a daemon
 			if !c.outlives {
 				s.guard.warn = func(string) {}
 			}
@@ -185,36 +187,98 @@ func TestInterruptAtPrompt(t *testing.T) {
 // stubborn starts a program that only SIGKILL ends.
 const stubborn = `sh -c 'trap "" TERM; echo $$ >pid; exec sleep 100' & `
 
-// The workers of a server that has crashed may ignore SIGTERM. They must not keep the Hold.
-func TestCrashEndsWithinGrace(t *testing.T) {
+// TestGraceOfPrograms checks when the programs of an ended command get SIGKILL.
+func TestGraceOfPrograms(t *testing.T) {
 	t.Parallel()
 	need.Program(t, "setsid")
-	graces := []time.Duration{time.Second}
-	if need.AtLeast(need.All) {
-		graces = append(graces, 0)
+	together(t, map[string]func(*testing.T){
+		"crash":                   func(t *testing.T) { testCrash(t, time.Second) },
+		"crash without a grace":   func(t *testing.T) { testCrash(t, 0) },
+		"reload":                  testReload,
+		"SIGTERM without a grace": func(t *testing.T) { testLongShutdown(t, syscall.SIGTERM) },
+		"SIGHUP without a grace":  func(t *testing.T) { testLongShutdown(t, syscall.SIGHUP) },
+		"new workers":             testNewWorkers,
+	})
+}
+
+// The workers of a server that has crashed may ignore SIGTERM. They must not keep the Hold.
+func testCrash(t *testing.T, grace time.Duration) {
+	s := newScript(t, "setsid sh -c 'echo $$ >daemon; exec sleep 100' & "+stubborn+awaitSignal)
+	s.guard.warn = func(string) { s.signals <- syscall.SIGINT } // must not cancel the limit
+	s.Grace = grace
+	var daemon int
+	s.Started = func(pid int) {
+		s.program()
+		daemon, _ = strconv.Atoi(s.await("daemon"))
+		syscall.Kill(pid, syscall.SIGKILL)
 	}
-	tests := make(map[string]func(*testing.T))
-	for _, grace := range graces {
-		tests[grace.String()] = func(t *testing.T) {
-			s := newScript(t, "setsid sh -c 'echo $$ >daemon; exec sleep 100' & "+stubborn+awaitSignal)
-			s.guard.warn = func(string) {}
-			s.Grace = grace
-			var daemon int
-			s.Started = func(pid int) {
-				s.program()
-				daemon, _ = strconv.Atoi(s.await("daemon"))
-				syscall.Kill(pid, syscall.SIGKILL)
-			}
-			began := time.Now()
-			if s.run() || time.Since(began) > time.Minute {
-				t.Error("the worker was not killed")
-			}
-			if daemon == 0 || syscall.Kill(daemon, syscall.SIGKILL) != nil {
-				t.Error("the daemon was killed")
-			}
-		}
+	began := time.Now()
+	if s.run() || time.Since(began) > time.Minute {
+		t.Error("the worker was not killed")
 	}
-	together(t, tests)
+	if daemon == 0 || syscall.Kill(daemon, syscall.SIGKILL) != nil {
+		t.Error("the daemon was killed")
+	}
+}
+
+// A reload ends a plain script, but not its server. The grace must not begin.
+func testReload(t *testing.T) {
+	s := newScript(t, reloading+awaitSignal)
+	s.Grace = time.Millisecond
+	survived := false
+	s.guard.warn = func(string) { survived = syscall.Kill(s.program(), syscall.SIGKILL) == nil }
+	s.Started = func(int) {
+		s.program()
+		s.signals <- syscall.SIGHUP
+	}
+	if s.run() || !survived {
+		t.Error("the guard has not waited for the server")
+	}
+}
+
+// onTerm returns the start of a server that runs trap at SIGTERM.
+func onTerm(trap string) string {
+	return `sh -c 'trap "` + trap + `" TERM; echo $$ >pid; for i in $(seq 1000); do sleep 0.1; done' & `
+}
+
+// Somebody who signals only the script has caused no crash, so the shutdown has no limit.
+func testLongShutdown(t *testing.T, sig syscall.Signal) {
+	shutdown := crashGrace + time.Second
+	s := newScript(t, onTerm(fmt.Sprintf("sleep %.0f; echo >stopped; exit", shutdown.Seconds()))+awaitSignal)
+	s.guard.warn = func(string) {}
+	s.Grace = 0
+	s.Started = func(pid int) {
+		s.program()
+		syscall.Kill(pid, sig)
+	}
+	s.run()
+	if _, err := os.Stat(filepath.Join(s.dir, "stopped")); err != nil {
+		t.Error("the shutdown was cut short")
+	}
+}
+
+// The grace also follows a SIGTERM that doozer has not sent. At its end, the workers that a
+// server has started since are killed too.
+func testNewWorkers(t *testing.T) {
+	s := newScript(t, onTerm(`sleep 100 & echo \$! >worker`)+awaitSignal)
+	s.guard.warn = func(string) {}
+	s.Grace = 5 * time.Second
+	s.Started = func(pid int) {
+		s.program()
+		syscall.Kill(pid, syscall.SIGTERM)
+	}
+	began := time.Now()
+	if s.run() || time.Since(began) > time.Minute {
+		t.Fatal("the server was not killed")
+	}
+	text, err := os.ReadFile(filepath.Join(s.dir, "worker"))
+	if err != nil {
+		t.Fatal("the server has not got its grace:", err)
+	}
+	worker, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err != nil || syscall.Kill(worker, syscall.SIGKILL) == nil {
+		t.Error("the worker has outlived the command")
+	}
 }
 
 // If the Hold is gone, the next holder may already run, so nothing waits for the deadline.
