@@ -199,8 +199,9 @@ func (r *holder) execute(ctx context.Context, s *session.Session, t turn) (statu
 		return 0, true, err
 	}
 	forwarded := []os.Signal{syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2}
+	job.Grace = r.grace
 	if r.grace >= 0 {
-		job.Grace, job.Stop = r.grace, r.stopped
+		job.Stop = r.stopped
 	} else {
 		forwarded = append(forwarded, syscall.SIGINT, syscall.SIGTERM)
 	}

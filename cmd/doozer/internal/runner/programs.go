@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"os"
@@ -190,7 +189,11 @@ func (w *watchdog) awaitsPrograms() bool {
 	if !w.namedProgram {
 		w.namedProgram = true
 		text := fmt.Sprintf("%s has exited; waiting for %s, which it has started", w.start.Args[0], describe(pids[0]))
-		if !w.ending && (w.start.Foreground || w.start.Forwards) {
+		switch {
+		case w.ending:
+		case w.graceEnd != 0:
+			text += fmt.Sprintf("; SIGKILL follows in %s", max(w.graceEnd-session.BootTime(), 0).Round(time.Second))
+		case w.start.Foreground || w.start.Forwards:
 			text += `; Ctrl-\ or SIGQUIT kills it`
 		}
 		w.warn(text)
@@ -198,18 +201,19 @@ func (w *watchdog) awaitsPrograms() bool {
 	return true
 }
 
-// grace returns the time between SIGTERM and SIGKILL for the programs of the exited command,
-// or 0 if there is no limit. Only SIGTERM and a crash begin it: after another signal, a server
-// may only have reloaded. A crash always has a limit, or a standby could wait for ever.
+// grace returns the time between SIGTERM and SIGKILL for the programs of the exited command.
+// It is negative if there is no limit.
 func (w *watchdog) grace() time.Duration {
 	crashed := w.exit.Signal != 0 && !slices.Contains(requests, w.exit.Signal)
 	switch {
-	case crashed:
-		return cmp.Or(w.start.Grace, crashGrace)
-	case w.interrupted.stopping:
+	case w.interrupted.stopping: // also if a trap has then died of SIGPIPE
 		return w.start.Grace
+	case !crashed: // a server may only have reloaded
+		return -1
+	case w.start.Grace < 0: // a standby must not wait for ever
+		return crashGrace
 	}
-	return 0
+	return w.start.Grace
 }
 
 // killAfterGrace kills the remaining programs when their grace has passed. The grace does
@@ -217,14 +221,11 @@ func (w *watchdog) grace() time.Duration {
 func (w *watchdog) killAfterGrace(pids []int) {
 	in := &w.interrupted
 	isRecent := func(pid int) bool { return slices.Contains(in.recent, pid) }
-	if w.grace() == 0 || slices.ContainsFunc(pids, isRecent) {
-		return
-	}
 	now := session.BootTime()
-	if w.graceEnd == 0 {
+	if w.graceEnd == 0 && w.grace() >= 0 && !slices.ContainsFunc(pids, isRecent) {
 		w.graceEnd = now + w.grace()
 	}
-	if now < w.graceEnd {
+	if w.graceEnd == 0 || now < w.graceEnd {
 		return
 	}
 	if !listsProcesses {

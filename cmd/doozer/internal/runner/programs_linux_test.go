@@ -187,16 +187,19 @@ func TestInterruptAtPrompt(t *testing.T) {
 // stubborn starts a program that only SIGKILL ends.
 const stubborn = `sh -c 'trap "" TERM; echo $$ >pid; exec sleep 100' & `
 
+const noGrace = -1
+
 // TestGraceOfPrograms checks when the programs of an ended command get SIGKILL.
 func TestGraceOfPrograms(t *testing.T) {
 	t.Parallel()
 	need.Program(t, "setsid")
 	together(t, map[string]func(*testing.T){
 		"crash":                   func(t *testing.T) { testCrash(t, time.Second) },
-		"crash without a grace":   func(t *testing.T) { testCrash(t, 0) },
+		"crash without a grace":   func(t *testing.T) { testCrash(t, noGrace) },
 		"reload":                  testReload,
 		"SIGTERM without a grace": func(t *testing.T) { testLongShutdown(t, syscall.SIGTERM) },
 		"SIGHUP without a grace":  func(t *testing.T) { testLongShutdown(t, syscall.SIGHUP) },
+		"SIGPIPE in a trap":       testBrokenTrap,
 		"new workers":             testNewWorkers,
 	})
 }
@@ -204,7 +207,12 @@ func TestGraceOfPrograms(t *testing.T) {
 // The workers of a server that has crashed may ignore SIGTERM. They must not keep the Hold.
 func testCrash(t *testing.T, grace time.Duration) {
 	s := newScript(t, "setsid sh -c 'echo $$ >daemon; exec sleep 100' & "+stubborn+awaitSignal)
-	s.guard.warn = func(string) { s.signals <- syscall.SIGINT } // must not cancel the limit
+	s.guard.warn = func(text string) {
+		if !strings.Contains(text, "SIGKILL follows") {
+			t.Error("warning:", text)
+		}
+		s.signals <- syscall.SIGTERM // must not cancel the limit
+	}
 	s.Grace = grace
 	var daemon int
 	s.Started = func(pid int) {
@@ -241,20 +249,40 @@ func onTerm(trap string) string {
 	return `sh -c 'trap "` + trap + `" TERM; echo $$ >pid; for i in $(seq 1000); do sleep 0.1; done' & `
 }
 
-// Somebody who signals only the script has caused no crash, so the shutdown has no limit.
-func testLongShutdown(t *testing.T, sig syscall.Signal) {
-	shutdown := crashGrace + time.Second
-	s := newScript(t, onTerm(fmt.Sprintf("sleep %.0f; echo >stopped; exit", shutdown.Seconds()))+awaitSignal)
+// newSlowScript returns a script without a grace, whose server needs more than crashGrace
+// to shut down. The test fails unless the server finishes.
+func newSlowScript(t *testing.T, then string) *script {
+	shutdown := fmt.Sprintf("sleep %.0f; echo >stopped; exit", crashGrace.Seconds()+1)
+	s := newScript(t, onTerm(shutdown)+then)
 	s.guard.warn = func(string) {}
-	s.Grace = 0
+	s.Grace = noGrace
+	t.Cleanup(func() {
+		if _, err := os.Stat(filepath.Join(s.dir, "stopped")); err != nil {
+			t.Error("the shutdown was cut short")
+		}
+	})
+	return s
+}
+
+// Somebody who signals only the script has caused no crash.
+func testLongShutdown(t *testing.T, sig syscall.Signal) {
+	s := newSlowScript(t, awaitSignal)
 	s.Started = func(pid int) {
 		s.program()
 		syscall.Kill(pid, sig)
 	}
 	s.run()
-	if _, err := os.Stat(filepath.Join(s.dir, "stopped")); err != nil {
-		t.Error("the shutdown was cut short")
+}
+
+// SIGTERM to a whole pipeline also ends the reader of a trap's output.
+func testBrokenTrap(t *testing.T) {
+	s := newSlowScript(t, "trap 'kill -PIPE $$' TERM; "+awaitSignal)
+	s.Started = func(int) {
+		s.program()
+		s.await("ready")
+		s.signals <- syscall.SIGTERM
 	}
+	s.run()
 }
 
 // The grace also follows a SIGTERM that doozer has not sent. At its end, the workers that a
