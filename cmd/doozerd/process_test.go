@@ -4,12 +4,12 @@ import (
 	"errors"
 	"os"
 	"os/exec"
-	"os/signal"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
@@ -40,11 +40,7 @@ func startProcess(t *testing.T, setup string, args ...string) *process {
 	p.cmd.Env = append(os.Environ(), asDoozerd)
 	p.cmd.Stdout, p.cmd.Stderr = &p.stdout, &p.stderr
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // without a terminal
-	// Under nohup, the tests ignore SIGHUP, and a child would inherit this. A child
-	// does not inherit a handler, so install one while it starts.
-	hangups := make(chan os.Signal, 1)
-	signal.Notify(hangups, syscall.SIGHUP)
-	defer signal.Stop(hangups)
+	need.Signals()
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

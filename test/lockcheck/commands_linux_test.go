@@ -2,8 +2,6 @@ package lockcheck
 
 import (
 	"cmp"
-	"os"
-	"os/signal"
 	"strings"
 	"sync"
 	"syscall"
@@ -115,7 +113,7 @@ func TestCommands(t *testing.T) {
 	for _, name := range []string{"bash", "dash", "make", "timeout"} {
 		need.Program(t, name)
 	}
-	heedSignals(t)
+	need.Signals()
 
 	c := cluster.Start(t, cluster.Options{Binary: programs.Doozerd(t), Nodes: 1})
 	var wg sync.WaitGroup
@@ -135,19 +133,6 @@ func TestCommands(t *testing.T) {
 		}
 	}
 	wg.Wait()
-}
-
-// heedSignals gives child processes the usual SIGHUP and SIGINT, even if the tests run
-// under nohup or in the background.
-func heedSignals(t *testing.T) {
-	handled := make(chan os.Signal, 1)
-	if signal.Ignored(syscall.SIGHUP) {
-		signal.Notify(handled, syscall.SIGHUP)
-	}
-	if signal.Ignored(syscall.SIGINT) {
-		signal.Notify(handled, syscall.SIGINT)
-	}
-	t.Cleanup(func() { signal.Stop(handled) })
 }
 
 func (tr *trial) run() {
@@ -183,7 +168,7 @@ func TestWayOut(t *testing.T) {
 	need.NoRace(t, "all of the code runs in other processes")
 	need.Program(t, "dash")
 	need.Program(t, "timeout")
-	heedSignals(t)
+	need.Signals()
 	c := cluster.Start(t, cluster.Options{Binary: programs.Doozerd(t), Nodes: 1})
 	const stubborn = `dash -c 'trap "" INT QUIT TERM; echo old runs >>log; exec sleep 100' &` + "\nwait"
 	for name, file := range map[string]string{"same group": stubborn, "other group": "timeout 1h " + stubborn} {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -85,11 +84,7 @@ func TestRealCommandGets(t *testing.T) {
 // client leaves the queue.
 func TestRealHangup(t *testing.T) {
 	t.Parallel()
-	// The tests themselves may run under nohup, but the processes that they start
-	// must not.
-	hangups := make(chan os.Signal, 1)
-	signal.Notify(hangups, syscall.SIGHUP)
-	defer signal.Stop(hangups)
+	need.Signals()
 	c := clitest.StartReal(t, 1)
 	for verb, args := range holdingVerbs() {
 		t.Run(verb, func(t *testing.T) {

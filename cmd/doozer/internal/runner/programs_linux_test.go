@@ -3,7 +3,6 @@ package runner
 import (
 	"fmt"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -28,12 +27,7 @@ const awaitSignal = "echo >ready; while :; do sleep 0.01; done"
 
 // newScript returns a script. A warning of its guard fails the test.
 func newScript(t *testing.T, text string) *script {
-	// The tests may run under nohup or in the background. Their children must not.
-	for _, sig := range []os.Signal{syscall.SIGHUP, syscall.SIGINT} {
-		if signal.Ignored(sig) {
-			signal.Notify(make(chan os.Signal, 1), sig)
-		}
-	}
+	need.Signals()
 	s := &script{t: t, dir: t.TempDir(), signals: make(chan os.Signal, 1)}
 	s.guard, _, _ = start(t)
 	s.guard.warn = func(text string) {
