@@ -20,7 +20,10 @@ func TestRoom(t *testing.T) {
 	runtime.GC()
 	before := Room()
 	more := make([]byte, 100*mib)
-	if taken := before - Room(); before < 280*mib || taken < 99*mib || taken > 101*mib {
+	// The heap begins at a random address. If it grows past a multiple of 32 GiB, the
+	// runtime needs another MiB for its index of pages.
+	const index = 1 * mib
+	if taken := before - Room(); before < 280*mib || taken < 99*mib || taken > 101*mib+index {
 		t.Errorf("100 MiB have taken %d of %d bytes", taken, before)
 	}
 	runtime.KeepAlive(more)
