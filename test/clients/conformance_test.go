@@ -21,6 +21,7 @@ const concurrentRuns = 12
 // TestScenarios runs every scenario with every driver that has the features for it.
 func TestScenarios(t *testing.T) {
 	need.NoRace(t, "the clients run in other processes")
+	need.Signals()
 	selected := selectedDrivers()
 	if len(selected) == 0 {
 		t.Fatalf("-client %s: drivers_test.go has no such driver", *onlyClients)
