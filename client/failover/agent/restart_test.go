@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -154,6 +155,14 @@ func TestRestartAfterCopy(t *testing.T) {
 	next.until("the write has arrived", func() bool { return keysIn(next, 0) == keysIn(m, 0) })
 	next.awaitFile()
 	next.redis.Kill()
+	// Otherwise awaitReady could accept a report from before the kill.
+	for _, n := range g.nodes {
+		n.until("it sees that "+next.name+" is down", func() bool {
+			return slices.ContainsFunc(n.agent.f.View().Nodes, func(o failover.NodeView) bool {
+				return o.Name == next.name && o.Stat.Link != "up"
+			})
+		})
+	}
 	setIn(m, 0, "b", "c", "d", "e", "f")
 	next.redis.Append("rdb-key-save-delay 1000000") // for each key, in microseconds
 	next.redis.Run()
