@@ -5,7 +5,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -158,9 +157,9 @@ func TestRestartAfterCopy(t *testing.T) {
 	// Otherwise awaitReady could accept a report from before the kill.
 	for _, n := range g.nodes {
 		n.until("it sees that "+next.name+" is down", func() bool {
-			return slices.ContainsFunc(n.agent.f.View().Nodes, func(o failover.NodeView) bool {
-				return o.Name == next.name && o.Stat.Link != "up"
-			})
+			view := n.agent.f.View()
+			killed, ok := view.Node(next.name)
+			return ok && killed.Stat.Link != "up"
 		})
 	}
 	setIn(m, 0, "b", "c", "d", "e", "f")

@@ -27,7 +27,8 @@ type Command struct {
 	Input    []byte
 	HasInput bool
 	// Grace is the time between SIGTERM and SIGKILL when doozer stops the command.
-	// A negative value means no limit; the command must then have no Stop.
+	// It also limits the programs that outlive the command after another's SIGTERM, or
+	// after a crash. A negative value means no limit; the Job must then have no Stop.
 	Grace time.Duration
 	// Clean kills the processes that the command leaves behind when it exits. They
 	// are always killed if the command had to be stopped.
