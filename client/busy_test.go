@@ -294,8 +294,9 @@ func TestFewerProgressMarks(t *testing.T) {
 				d := newDialer()
 				c.nodes[0].progressMs.Store(uint32(tt.first.Milliseconds()))
 				cl := c.atLeader(t, d.option())
-				follow(t, cl)
-				follow(t, cl, tt.opts...)
+				mayResync := Resynced(func(_, _ int64) {})
+				follow(t, cl, mayResync)
+				follow(t, cl, append(tt.opts, mayResync)...)
 				c.nodes[0].progressMs.Store(uint32(tt.later.Milliseconds()))
 				simtime.Sleep(40 * time.Second) // the next read of the members is 20 s away
 				if dials, _ := d.count(c.nodes...); dials != 1 {

@@ -42,7 +42,7 @@
 // changed.
 //
 // A watch delivers every change exactly once and in order, even if it has to move
-// between nodes. The only exception is a resync; see Watch.
+// between nodes. If it can't, it fails or resyncs; see Watch.
 //
 // # Errors
 //

@@ -158,7 +158,7 @@ func TestConfigs(t *testing.T) {
 		t.Errorf("%d of 3 functions were called", called)
 	}
 	if !reflect.DeepEqual(ReadConfigOf(), ReadConfig{}) ||
-		!reflect.DeepEqual(WatchConfigOf(), WatchConfig{}) || !reflect.DeepEqual(LogConfigOf(), LogConfig{}) {
+		!reflect.DeepEqual(WatchConfigOf(), WatchConfig{NoResync: true}) || !reflect.DeepEqual(LogConfigOf(), LogConfig{}) {
 		t.Error("the config without options is not empty")
 	}
 }

@@ -2,8 +2,10 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"sync"
 
 	"github.com/doozer-store/doozer/client/internal/route"
@@ -15,22 +17,19 @@ import (
 // Snapshot, it starts after the current rev. If it fails, the error is the last
 // element.
 //
-// # Resync
+// # Gaps
 //
 // If the watch falls so far behind that the history no longer has its next change,
-// or if the store is restored from a backup, the watch resyncs. It then yields the
-// difference between the old and the current state, sorted by rev. If a file
-// changed several times, only its last change is included. The files that changed
-// are held in memory until they are yielded. The option Resynced reports a resync,
-// and NoResync makes the watch fail instead.
+// or if the store is restored from a backup, the watch fails with ErrTooLate.
 //
-// With Snapshot, a resync is exact: there is an event for each file that is new or
+// With Snapshot, it resyncs instead: it yields the difference between the old and
+// the current state, sorted by rev. There is an event for each file that is new or
 // has another rev, and an event with Del and the rev of the resync for each file
-// that no longer exists.
+// that no longer exists. These events are held in memory until they are yielded.
 //
-// Without Snapshot, the client does not know which files existed before. It yields
-// an event for each file that changed in the meantime or, after a restore, for
-// every file. Deletions are not reported.
+// The option Resynced reports each resync. It also makes a watch without Snapshot
+// resync. Such a watch does not know which files existed before, so it yields no
+// deletions: only each file that has changed or, after a restore, every file.
 func (c *Client) Watch(ctx context.Context, glob string, opts ...WatchOption) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		w := c.Watcher(glob, opts...)
@@ -64,6 +63,8 @@ type Watcher struct {
 	glob string
 	cfg  WatchConfig
 	view view
+	// expectsGaps: the caller has the option NoResync, and needs no advice after a gap.
+	expectsGaps bool
 
 	life context.Context
 	stop context.CancelFunc
@@ -89,6 +90,7 @@ type Watcher struct {
 // first call to Next or Start. The caller must close it.
 func (c *Client) Watcher(glob string, opts ...WatchOption) *Watcher {
 	w := &Watcher{c: c, op: "watch", glob: glob, cfg: WatchConfigOf(opts...)}
+	w.expectsGaps = slices.Contains(opts, NoResync())
 	w.view = newView(w.cfg)
 	w.life, w.stop = context.WithCancel(c.life)
 	w.err = checkGlob(glob)
@@ -244,6 +246,9 @@ func (w *Watcher) disconnect(err error) error {
 	v := decideWatch(e, err, w.cfg.NoResync)
 	if !v.retry && !w.c.keyRenewed(watchError(e, err), w.key) {
 		w.err = watchError(e, err)
+		if errors.Is(w.err, ErrTooLate) && !w.expectsGaps {
+			w.err = fmt.Errorf("%w; to continue with the current files, watch with client.Snapshot()", w.err)
+		}
 		return w.err
 	}
 	w.view.abort(v.resync)
@@ -277,7 +282,7 @@ func (w *Watcher) connect(ctx context.Context) error {
 		return err
 	}
 	req := w.view.request(w.glob, w.cfg)
-	// Marks also advance the position. An old position may need a resync.
+	// Marks also advance the position. An old position may end a watch that can't resync.
 	if w.cfg.Progress == nil && !w.cfg.NoResync {
 		req.MaxProgressMs = uint32(maxWatchProgress.Milliseconds())
 	}

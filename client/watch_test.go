@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -324,7 +325,8 @@ func TestWatchErrors(t *testing.T) {
 		}{
 			{[]WatchOption{Snapshot(), From(3)}, 0, ErrBadRequest},
 			{nil, doozerpb.Code_BAD_GLOB, ErrBadGlob},
-			{[]WatchOption{NoResync()}, doozerpb.Code_TOO_LATE, ErrTooLate},
+			{nil, doozerpb.Code_TOO_LATE, ErrTooLate},
+			{[]WatchOption{Resynced(func(_, _ int64) {}), NoResync()}, doozerpb.Code_TOO_LATE, ErrTooLate},
 		} {
 			w := cl.Watcher("/**", test.opts...)
 			if test.code != 0 {
@@ -338,6 +340,10 @@ func TestWatchErrors(t *testing.T) {
 			_, err := nextEvent(t.Context(), w)
 			if !errors.Is(err, test.want) {
 				t.Errorf("%v, want %v", err, test.want)
+			}
+			needsAdvice := test.opts == nil && test.want == ErrTooLate
+			if strings.Contains(fmt.Sprint(err), "client.Snapshot()") != needsAdvice {
+				t.Errorf("%v, want advice: %t", err, needsAdvice)
 			}
 			if _, again := w.Next(t.Context()); !errors.Is(again, test.want) {
 				t.Errorf("the error is not final: %v", again)

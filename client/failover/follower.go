@@ -206,9 +206,8 @@ func (f *Follower) followSession(ctx context.Context, id string, s *followedSess
 	}
 }
 
-// followHeartbeats returns true when the session ends. A watch that fails or
-// resyncs may miss the end. So each watch has a time limit, after which the file is
-// read again.
+// followHeartbeats returns true when the session ends. It returns false if the
+// watch fails or reaches its time limit, and the file is then read again.
 func (f *Follower) followHeartbeats(ctx context.Context, path string, rev int64, s *followedSession) (dead bool) {
 	ctx, cancel := context.WithTimeout(ctx, sessionWatch)
 	defer cancel()

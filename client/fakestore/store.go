@@ -270,7 +270,7 @@ func (s *Store) giveUp(w *waiter) {
 
 // Restore returns the store to its state at rev, like 'doozerd restore' with a
 // backup. The files of that time exist again, all revs are higher than any before,
-// and watches resync. Restore panics if the history does not have rev.
+// and watches fail or resync. Restore panics if the history does not have rev.
 func (s *Store) Restore(rev int64) {
 	s.mu.Lock()
 	l := store.NewRestorer(store.Restore{Rev: rev})

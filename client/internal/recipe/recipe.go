@@ -117,8 +117,7 @@ func Follow(ctx context.Context, st Store, glob string, use func(View) bool) err
 	if err != nil || !use(v) {
 		return err
 	}
-	// A resync would not report the files that were deleted.
-	for ev, err := range st.Watch(ctx, glob, client.From(v.Rev+1), client.NoResync()) {
+	for ev, err := range st.Watch(ctx, glob, client.From(v.Rev+1)) {
 		if err != nil {
 			return err
 		}

@@ -49,17 +49,12 @@ func TestHistory(t *testing.T) {
 					`the oldest is \d+, of 2026-01-02T03:04:01Z; 'doozer log' shows the history that is kept\n`,
 			},
 			{Line: "wait /h/0 --from 1", Status: 2, Stderr: `doozer: wait /h/0: rev is older than the history.*\n`},
+			{Line: "watch /h/0 --from 1", Status: 2, Stderr: `doozer: watch /h/0: rev is older than the history.*: doozer watch '/h/0' --snapshot\n`},
 			{Line: "log /h/0 --from 1", Status: 2, Stderr: `doozer: log /h/0: rev is older than the history.*\n`},
 			{Line: "log /h/* --from 1", Status: 2, Stdout: `\d+ [^\n]* /h/1  2\n.*`, Stderr: `.*/h/0 goes back only to .*lacks changes.*`},
 			{Line: "log /** --from 1 -n 1", Stdout: `.* /h/0  2\n`, Stderr: `.*/h/0 goes back only to .*`},
 		} {
 			s.On(t, n)
-		}
-		w := n.Start(t, "watch", "/h/0", "--from", "1")
-		w.Expect(t, fmt.Sprintf("/h/0 %d set 2\nv4\n", base+36))
-		w.End(t)
-		if told := w.Stderr.String(); !regexp.MustCompile(`^doozer: watch /h/0: the history no longer has revs 1 to \d+; .*\n$`).MatchString(told) {
-			t.Errorf("watch from a rev before the history: stderr %q", told)
 		}
 		if status := <-never.Status; status != cli.StatusError || !strings.HasSuffix(never.Stderr.String(), "; --timeout is 30s\n") {
 			t.Errorf("rev that is never reached: status %d, %s", status, never.Stderr)

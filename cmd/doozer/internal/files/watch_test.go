@@ -48,7 +48,7 @@ func TestWatch(t *testing.T) {
 	})
 }
 
-// A watch that has fallen behind the history prints a warning and continues.
+// A watch that has fallen behind the history fails. With --snapshot, it warns and continues.
 func TestWatchResync(t *testing.T) {
 	short := doozertest.Options{Configure: func(c *boot.Config) { c.History = 5 }}
 	for _, args := range [][]string{{"/a*"}, {"/a*", "--snapshot"}, {"/a"}, {"/a", "--snapshot"}} {
@@ -71,11 +71,15 @@ func TestWatchResync(t *testing.T) {
 				rev = n.Write(t, "/a", "2")
 			}
 			cut.Store(false)
-			w.Expect(t, fmt.Sprintf("/a %d set 1\n2\n", rev))
-			w.End(t)
 			want := `^doozer: watch /a\*?: the history no longer has revs 12 to \d+; continuing with the latest change of each file`
 			if len(args) == 1 {
-				want += "; deletions are missing"
+				want = `^doozer: watch /a\*?: rev is older than the history: [^;]*; [^;]*: doozer watch '/a\*?' --snapshot`
+				if status := <-w.Status; status != cli.StatusError {
+					t.Errorf("%v: status %d, want %d", args, status, cli.StatusError)
+				}
+			} else {
+				w.Expect(t, fmt.Sprintf("/a %d set 1\n2\n", rev))
+				w.End(t)
 			}
 			if got := w.Stderr.String(); !regexp.MustCompile(want + `\n$`).MatchString(got) {
 				t.Errorf("%v: stderr %q, want %q", args, got, want)

@@ -135,9 +135,11 @@ func (p *pair) start(ctx, life context.Context, glob string, opts []client.Watch
 		case <-life.Done():
 		}
 	}
-	w := p.db.Watcher(glob, append(slices.Clip(opts),
-		client.Progress(func(rev int64) { send(report{mark: rev}) }),
-		client.Resynced(func(from, to int64) { pending = &resync{from, to} }))...)
+	opts = append(slices.Clip(opts), client.Progress(func(rev int64) { send(report{mark: rev}) }))
+	if !p.cfg.NoResync {
+		opts = append(opts, client.Resynced(func(from, to int64) { pending = &resync{from, to} }))
+	}
+	w := p.db.Watcher(glob, opts...)
 	if err := w.Start(ctx); err != nil {
 		w.Close()
 		return err
@@ -247,7 +249,7 @@ func (p *pair) askLog(ctx context.Context, s *side, rev int64) {
 	if err != nil {
 		return
 	}
-	if now < rev { // the store was restored, so no mark will reach rev, and both sides will resync
+	if now < rev { // the store was restored, so no mark will reach rev, and both sides will fail or resync
 		s.done = rev
 		return
 	}
