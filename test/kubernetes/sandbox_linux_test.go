@@ -13,8 +13,8 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// oldRelease is the commit of version 0.6.0.
-const oldRelease = "83345e9f"
+// oldRelease is the commit of version 0.7.0.
+const oldRelease = "c3d49040"
 
 // release030 is the commit of version 0.3.0, and dir030 the place of its source below -old-source.
 const (
@@ -22,7 +22,7 @@ const (
 	dir030     = "/0.3.0"
 )
 
-var oldSource = flag.String("old-source", "", "`directory` with the source of 0.6.0; the test sets this when it enters the sandbox")
+var oldSource = flag.String("old-source", "", "`directory` with the source of 0.7.0; the test sets this when it enters the sandbox")
 
 var baseImage = flag.String("base-image", "", "`file` with a Debian system; the test sets this when it enters the sandbox")
 

@@ -126,7 +126,7 @@ func source(t *testing.T, release string) string {
 }
 
 // previousRelease is the newest one in testdata.
-const previousRelease = "83345e9f"
+const previousRelease = "c3d49040"
 
 // isBuilt reports whether the tests compile a release. That is slow, so only the long
 // tier does it for all. Below it, the previous release stands for the older ones, with
