@@ -40,7 +40,7 @@ func TestAdviceWorks(t *testing.T) {
 		prints string // on stdout, when the advice runs
 		then   clitest.Step
 	}{
-		{before: "set '/my app/a' 1", line: "del -r '/my app/'", then: clitest.Step{Line: "get '/my app/a'", Stdout: "1"}},
+		{before: "set '/my app/a' 1", line: "del -r '/my app/**'", then: clitest.Step{Line: "get '/my app/a'", Stdout: "1"}},
 		{before: "sequence n", line: "del -r /sequence", then: clitest.Step{Line: "sequence n", Stdout: "2\n"}},
 		{
 			before: "access add web --write /x --out web.key", line: "del -r /ctl/access",

@@ -30,6 +30,8 @@ func TestCompleteNames(t *testing.T) {
 		} {
 			clitest.Step{Line: line, Stderr: ".*"}.On(t, n)
 		}
+		saveAs(t, "in/sub/file", "")
+		saveAs(t, "in/file", "")
 		for line, want := range map[string]string{
 			"lock ''":                      "db/migrate nightly",
 			"elect n":                      "nightly",
@@ -46,6 +48,11 @@ func TestCompleteNames(t *testing.T) {
 			"find /r":                      "/redis/",
 			"cp /a /r":                     "/redis/",
 			"mv /a /r":                     "/redis/",
+			"mv /r":                        "/redis",
+			"del -r ''":                    "/ctl /lock /redis /session",
+			"apply i":                      "in",
+			"apply in/":                    "in/sub",
+			"apply in /app ''":             "",
 			"diff /a /r":                   "/redis/",
 			"set /a /r":                    "",
 			"watch /a -- /r":               "",

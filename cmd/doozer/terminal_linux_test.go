@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/internal/testutil/simtime"
@@ -85,33 +84,6 @@ func TestStatusOnTerminal(t *testing.T) {
 		n.Cluster.Nodes()[1].Crash()
 		simtime.Sleep(5 * time.Second)
 		check(cli.Red, 2)
-	})
-}
-
-// TestForgetAsks checks that only a yes erases a path that an empty variable may have produced.
-func TestForgetAsks(t *testing.T) {
-	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
-		for _, tt := range []struct {
-			line, answer string
-			asks, erases bool
-		}{
-			{"forget /app/", "", true, false},
-			{"forget /app/ --force", "n", true, false},
-			{"forget /", "", true, false},
-			{"forget //", "", true, false},
-			{"forget /app/**", "", true, false},
-			{"forget /app/ --dry-run", "y", false, false},
-			{"forget /app/", "y", true, true},
-			{"forget /app", "n", false, true},
-		} {
-			rev := n.Write(t, "/app/limit", "10")
-			n.Write(t, "/app/limit", "20")
-			shown := n.Answer(t, tt.line, tt.answer)
-			_, err := n.DB.Get(t.Context(), "/app/limit", client.AtRev(rev))
-			if strings.Contains(shown, "can't be undone. [y/N]") != tt.asks || (err != nil) != tt.erases {
-				t.Errorf("%s with the answer %q shows %q, and a read of the past returns %v", tt.line, tt.answer, shown, err)
-			}
-		}
 	})
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"log/slog"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -62,5 +63,22 @@ func TestOnlyNumbersCanBeZero(t *testing.T) {
 		if strings.Contains(log, "using its default") != want {
 			t.Errorf("%s logs %q; want a warning: %t", arg, log, want)
 		}
+	}
+}
+
+// TestCommandsRefuseEmptyFlags covers the commands, whose flags have no such meaning.
+func TestCommandsRefuseEmptyFlags(t *testing.T) {
+	t.Chdir(t.TempDir())
+	args := map[string][]string{"init": {"a=h1"}, "look": {"backup"}, "verify": {"backup"}}
+	for _, cmd := range (&program{}).rootCommand().Commands() {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			var out output.Buffer
+			p := &program{stdout: &out, stderr: &out}
+			line := append([]string{cmd.Name(), "--" + f.Name + "="}, args[cmd.Name()]...)
+			refusal := regexp.MustCompile("--" + f.Name + ` (is empty|"" is not)`)
+			if status := p.run(line); status != 2 || !refusal.MatchString(out.String()) {
+				t.Errorf("%q: status %d, %q", line, status, out.String())
+			}
+		})
 	}
 }

@@ -29,9 +29,6 @@ var (
 // the prefix DOOZERD_. A variable that matches no flag is an error, like an unknown
 // flag. These variables apply only to a node, not to the other commands.
 func (p *program) readEnv(c *cobra.Command) error {
-	if c != c.Root() {
-		return nil
-	}
 	p.fromEnv = map[string]string{}
 	for _, kv := range p.env {
 		kv = strings.TrimPrefix(kv, "\ufeff") // a byte-order mark in the first line of a file

@@ -1,4 +1,5 @@
-// Package flaghelp adjusts how both programs describe their flags, and when they print the help.
+// Package flaghelp adjusts how both programs check and describe their flags, and when they print
+// the help.
 package flaghelp
 
 import "github.com/spf13/pflag"

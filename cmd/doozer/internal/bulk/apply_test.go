@@ -180,8 +180,9 @@ func TestApplyWithAnEmptyVariable(t *testing.T) {
 	inEmptyDir(t, func(t *testing.T, n *clitest.Node) {
 		n.Write(t, "/app/prod/limit", "1")
 		texts{"limit": "2"}.save(t, "in")
-		clitest.Step{Line: "apply in /app/ --yes", Status: cli.StatusUsage, Stderr: `.*empty variable.*write '/app'.*`}.On(t, n)
-		clitest.Step{Line: "apply in /app/prod/ --yes", Stdout: ".*", Stderr: ".*"}.On(t, n)
+		clitest.Step{Line: "apply in /app/", Status: cli.StatusUsage, Stderr: `.*empty variable.* apply in '/app/\*\*'\n.*`}.On(t, n)
+		clitest.Step{Line: "apply in/ /app --yes", Status: cli.StatusUsage, Stderr: `.*empty variable.* apply in /app --yes\n.*`}.On(t, n)
+		clitest.Step{Line: "apply in/ /app/prod --yes", Stdout: ".*", Stderr: ".*"}.On(t, n)
 		texts{"prod/limit": "2"}.check(t, n, "/app")
 	})
 }

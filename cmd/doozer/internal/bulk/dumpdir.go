@@ -26,8 +26,6 @@ func (c *command) dumpDir(ctx context.Context, path string, flags *dumpFlags) er
 		return cli.AsUsage(err)
 	case flags.follow:
 		return cli.Usagef("--dir and --follow can't be combined; to keep a local file up to date, use 'doozer render'")
-	case flags.dir == "":
-		return cli.Usagef("--dir is empty: check that the variable is set")
 	}
 	return c.WithCalls(ctx, func(ctx context.Context, db *client.Client) error {
 		w, err := newDirWriter(flags.dir)

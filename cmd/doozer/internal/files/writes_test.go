@@ -32,7 +32,11 @@ func TestValues(t *testing.T) {
 		}
 		for i, v := range values {
 			path := fmt.Sprintf("/v/%d", i)
-			clitest.Step{Line: "set " + path, Stdin: string(v), Stdout: `\d+\n`}.On(t, n)
+			line := "set " + path
+			if len(v) == 0 {
+				line += " ''"
+			}
+			clitest.Step{Line: line, Stdin: string(v), Stdout: `\d+\n`}.On(t, n)
 			if inv := n.Do("", "get", path); inv.Status != 0 || !bytes.Equal(inv.Stdout.Bytes(), v) {
 				t.Fatalf("%s: status %d, %.100q came back as %.100q, stderr %q", path, inv.Status, v, inv.Stdout.Bytes(), &inv.Stderr)
 			}

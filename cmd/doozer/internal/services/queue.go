@@ -67,8 +67,8 @@ func (c *command) addPut(root *cobra.Command) {
 		Use:   "put NAME [BODY]",
 		Short: "Add a job, and print its id",
 		Long: `Put adds a job to the queue NAME and prints its id. Without BODY, it reads the
-body from stdin, byte for byte. Workers get the job with the lowest --priority
-first. Among jobs with the same priority, they get the oldest.`,
+body from stdin, which must not be empty. Workers get the job with the lowest
+--priority first. Among jobs with the same priority, they get the oldest.`,
 		Examples: []string{"doozer queue put mail 'to: ann@example.com'", "doozer queue put mail --delay 10m <letter"},
 		Args:     cli.Args("NAME", "[BODY]"),
 		Exit:     exitPut,
@@ -82,7 +82,7 @@ first. Among jobs with the same priority, they get the oldest.`,
 				return cli.Usagef("missing argument BODY: stdin is a terminal")
 			default:
 				var err error
-				if body, err = cli.ReadAll(c.Stdin, "a job", queue.MaxBody); err != nil {
+				if body, err = c.ReadPiped(c.Stdin, args[0], "a job", queue.MaxBody); err != nil {
 					return err
 				}
 			}

@@ -1,0 +1,63 @@
+package cli
+
+// This file has the rules that keep an empty variable in a script from doing harm.
+
+import (
+	"io"
+	"regexp"
+	"strings"
+)
+
+// freeText names the flags that may be empty.
+var freeText = []string{"message", "why", "value"}
+
+// RefuseSlash returns a usage error if path ends with a slash, as "/app/$NAME" does if NAME is
+// empty. Verbs call it for each path that they would delete, move away or erase.
+func (c *Env) RefuseSlash(path string) error {
+	if !strings.HasSuffix(path, "/") {
+		return nil
+	}
+	return c.SlashError(path, strings.TrimRight(path, "/")+"/**")
+}
+
+// SlashError is the error of RefuseSlash. It shows the command line with meant in place of path.
+func (c *Env) SlashError(path, meant string) error {
+	return Usagef("the final slash may come from an empty variable; if you mean the whole directory, run: %s", c.LineWith(path, meant))
+}
+
+// plainWord matches the words that need no quotes in a shell.
+var plainWord = regexp.MustCompile(`^[\w/.:,@+-][\w/.:,@+=-]*$`)
+
+// LineWith returns the command line, with other words in place of an argument or a flag's value.
+func (c *Env) LineWith(old string, words ...string) string {
+	line := []string{"doozer"}
+	for _, arg := range c.Args {
+		if flag, ok := strings.CutSuffix(arg, "="+old); ok && strings.HasPrefix(flag, "--") {
+			line = append(line, flag)
+			arg = old
+		}
+		if arg == old {
+			line = append(line, words...)
+		} else {
+			line = append(line, arg)
+		}
+	}
+	for i, word := range line {
+		if !plainWord.MatchString(word) {
+			line[i] = ShellQuote(word)
+		}
+	}
+	return strings.Join(line, " ")
+}
+
+// ReadPiped is like ReadAll for the output of another program. It refuses an empty one, because
+// that program has probably failed. target is the verb's first argument, for the advice.
+func (c *Env) ReadPiped(r io.Reader, target, what string, limit int64) ([]byte, error) {
+	b, err := ReadAll(r, what, limit)
+	if err == nil && len(b) == 0 {
+		verb := strings.TrimPrefix(c.verb.CommandPath(), "doozer")
+		return nil, Usagef("the input is empty, so nothing was written; to store an empty value, run: %s%s %s ''",
+			c.Invocation(), verb, ShellQuote(target))
+	}
+	return b, err
+}
