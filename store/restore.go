@@ -29,6 +29,9 @@ type Restore struct {
 	// Omit, if not nil, reports whether to omit the file at path from the state and
 	// its history. Revs that only changed omitted files are missing.
 	Omit func(path string) bool
+	// Visit, if not nil, is called for each version in the records, even if it is excluded
+	// or omitted. The versions have their original revs, and come in no particular order.
+	Visit func(*Event)
 }
 
 // ReachError means that the records don't include the rev or time to restore. They
@@ -96,6 +99,9 @@ func (r *restorer) begin(m meta) (meta, error) {
 // include counts e and reports whether the restored state includes it. If so,
 // include moves e to its new rev.
 func (r *restorer) include(e *Event) bool {
+	if r.Visit != nil {
+		r.Visit(e)
+	}
 	r.hashSum += e.hash
 	r.versions++
 	if e.Rev > r.meta.firstComplete() && (r.firstTime == 0 || e.Time < r.firstTime) {

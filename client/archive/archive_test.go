@@ -225,7 +225,7 @@ func TestDamage(t *testing.T) {
 		to, _ = d.end(10)
 		p, err := d.Plan(Target{})
 		if err != nil {
-			if !strings.Contains(err.Error(), fmt.Sprintf(": use rev %d to restore", to)) {
+			if !strings.Contains(err.Error(), fmt.Sprintf(": restore with --to %d", to)) {
 				t.Fatal(err)
 			}
 			if p, err = d.Plan(Target{Rev: to}); err != nil {

@@ -72,15 +72,25 @@ func (d *Dir) whole(b Backup, t Target) (*Plan, error) {
 	return &Plan{Backup: b, Target: t, dir: d}, nil
 }
 
-// endsAt returns an error if a damaged file may have changes after rev to, the last
-// readable rev.
+// endsAt returns an error if a file may have changes after rev to, the last readable rev.
+// Such a file is damaged, or lies behind a hole.
 func (d *Dir) endsAt(to int64) error {
 	for _, f := range d.flaws {
 		if f.rev > to {
-			return fmt.Errorf("%w; no other file has the changes after rev %d: use rev %[2]d to restore without them", f.err, to)
+			return lostAfter(to, f.err)
+		}
+	}
+	for _, c := range d.changes {
+		if c.From > to+1 {
+			return lostAfter(to, fmt.Errorf("the changes from rev %d to %d are missing, so %s can't be used", to+1, c.From-1, c.path))
 		}
 	}
 	return nil
+}
+
+// lostAfter adds the remedy to the reason why the changes after rev can't be restored.
+func lostAfter(rev int64, why error) error {
+	return fmt.Errorf("%w; find another copy, or accept the loss of all changes after rev %d: restore with --to %[2]d", why, rev)
 }
 
 // withFlaws adds the damaged files to err.
@@ -134,7 +144,7 @@ func (p *Plan) Changes() iter.Seq2[Change, error] {
 		for rev := p.Backup.Rev; rev < p.to && !p.passed(rev+1, 0); {
 			c := p.dir.covering(rev+1, damaged)
 			if c == nil {
-				yield(Change{}, fmt.Errorf("%w; the archive can be restored up to rev %d", why, rev))
+				yield(Change{}, lostAfter(rev, why))
 				return
 			}
 			done, err := c.read(rev, func(ch Change) bool {
@@ -154,6 +164,22 @@ func (p *Plan) Changes() iter.Seq2[Change, error] {
 			if err != nil {
 				damaged[c.path] = true
 				why = fmt.Errorf("%s: %w", c.path, err)
+			}
+		}
+	}
+}
+
+// ChangesAfter yields all readable changes after rev, even those behind a hole. They may be out of
+// order, and repeat. It yields an error for a damaged file, and continues with the next.
+func (d *Dir) ChangesAfter(rev int64) iter.Seq2[Change, error] {
+	return func(yield func(Change, error) bool) {
+		for _, c := range d.changes {
+			if c.to <= rev {
+				continue
+			}
+			done, err := c.read(rev, func(ch Change) bool { return yield(ch, nil) }, new(c.From-1))
+			if done || err != nil && !yield(Change{}, fmt.Errorf("%s: %w", c.path, err)) {
+				return
 			}
 		}
 	}

@@ -33,7 +33,8 @@ of a node with this data.
 
 For the directory of 'doozer archive', it loads every backup, replays the
 changes after it, and compares the result with the next backup. That needs twice
-the memory. It fails if data is damaged, or if there are files of two histories.
+the memory. It fails if data is damaged, if a missing file makes the latest
+changes unusable, or if there are files of two histories.
 
 The verdict is "whole", or "incomplete" with a warning about what is missing.
 Both can be restored, and have the exit status 0.`,
@@ -177,8 +178,8 @@ Sequences continue at higher numbers, and jobs in queues are buried, because the
 backup doesn't show which numbers and jobs were used since. --live-state keeps
 both as they were.
 
-restore lists the identities that get access again. Name those that you have
-revoked since in --revoke, or their key files and access tokens are valid again.`,
+Keys and access tokens that were revoked between --to and the end of FILE stay
+revoked. Name the identities that you have revoked after that in --revoke.`,
 		Example: `  doozerd restore --from store.backup --data-dir /var/lib/doozer-new
   doozerd restore --from store.backup --to 4711 --data-dir NEW
   doozerd restore --from store.backup --to '2026-12-23 15:04' --data-dir NEW
@@ -208,7 +209,7 @@ revoked since in --revoke, or their key files and access tokens are valid again.
 			p.warnIncomplete(&r, out)
 			p.printRestored(out, r.DataDir, r.Copy)
 			p.printLiveState(&out.LiveState)
-			p.printIdentities(out)
+			p.printAccess(out)
 			return nil
 		},
 	}
@@ -270,10 +271,7 @@ func (p *program) printLiveState(l *restore.LiveState) {
 		for _, name := range slices.Sorted(maps.Keys(l.Sequences)) {
 			list = append(list, fmt.Sprintf("%s at %d", name, l.Sequences[name]))
 		}
-		if more := len(list) - maxListed; more > 0 {
-			list = append(list[:maxListed], fmt.Sprintf("and %d more", more))
-		}
-		fmt.Fprintf(p.stdout, "\nSequences continue above all numbers that were probably used: %s.\n", strings.Join(list, ", "))
+		fmt.Fprintf(p.stdout, "\nSequences continue above all numbers that were probably used: %s.\n", abridge(list))
 	}
 	if l.Buried > 0 {
 		fmt.Fprintf(p.stdout, "\n%d jobs are buried, because they may be done. 'doozer queue ls NAME' lists them, and\n"+
@@ -281,26 +279,30 @@ func (p *program) printLiveState(l *restore.LiveState) {
 	}
 }
 
-// printIdentities lists the identities whose access rules come from the backup.
-func (p *program) printIdentities(r *restore.Restored) {
-	names := r.Identities
-	if len(names) == 0 {
-		return
+// printAccess lists what stays revoked, and the identities that have access.
+func (p *program) printAccess(r *restore.Restored) {
+	if len(r.Revoked) > 0 {
+		fmt.Fprintf(p.stdout, "\nThese were revoked after --to, and stay revoked:\n  %s\n", strings.Join(r.Revoked, "\n  "))
 	}
-	more := ""
-	if len(names) > maxListed {
-		more = fmt.Sprintf(" and %d more: see 'doozer access ls'", len(names)-maxListed)
-		names = names[:maxListed]
-	}
-	fmt.Fprintf(p.stdout, `
-These identities have access again, as in the backup: %s%s.
-If the key or access token of any of them was revoked later, it is valid again: start over with
+	if len(r.Identities) > 0 {
+		fmt.Fprintf(p.stdout, `
+These identities have access: %s.
+If you have revoked a key or access token of theirs after %s, start over with
 --revoke NAME and a new directory, or run 'doozer access rm NAME' at once after the start.
-`, strings.Join(names, ", "), more)
+`, abridge(r.Identities), formatTime(r.Until))
+	}
 }
 
 // maxListed is the maximum number of sequences, and of identities, that restore lists.
 const maxListed = 50
+
+// abridge joins the first elements of list, and counts the others.
+func abridge(list []string) string {
+	if more := len(list) - maxListed; more > 0 {
+		return fmt.Sprintf("%s, and %d more", strings.Join(list[:maxListed], ", "), more)
+	}
+	return strings.Join(list, ", ")
+}
 
 // parseMoment parses --to. An empty string means the end of the backup.
 func parseMoment(s string) (rev int64, t time.Time, err error) {

@@ -136,15 +136,15 @@ func TestRevokeRules(t *testing.T) {
 				t.Fatal(res.Err)
 			}
 		}
-		got, err := revokeRules(st, "a", c.revoke)
+		err := revokeRules(st, "a", c.revoke)
 		if (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
 			t.Errorf("%v: %v", c.revoke, err)
 		}
 		if err != nil {
 			continue
 		}
-		if have := identitiesIn(st); !slices.Equal(got, c.remaining) || !slices.Equal(have, c.remaining) {
-			t.Errorf("%v: %v, and %v have a rule", c.revoke, got, have)
+		if have := identitiesIn(st); !slices.Equal(have, c.remaining) {
+			t.Errorf("%v: %v have a rule", c.revoke, have)
 		}
 	}
 }

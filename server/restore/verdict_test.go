@@ -10,15 +10,11 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/archive"
-	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/mishap"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/boot"
-	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/restore"
-	"github.com/doozer-store/doozer/server/state"
-	"github.com/doozer-store/doozer/store"
 )
 
 // ledger is an archive, and the writes that it has recorded. Write i has created /k/i.
@@ -55,13 +51,7 @@ func (l *ledger) restore(t *testing.T, dir string, rev int64) (*restore.Restored
 	if err != nil {
 		return nil, err
 	}
-	db, err := checkpoint.Open(filepath.Join(into, datadir.StateFile), checkpoint.Options{})
-	must(t, err)
-	defer db.Close()
-	st, err := state.LoadRecords(nil, db.Meta().Index, db.Load)
-	must(t, err)
-	values := map[string]string{}
-	st.Each("/k/**", func(e *store.Event) { values[e.Path()] = string(e.Value()) })
+	values := filesOf(t, into, "/k/**")
 	for i, rev := range l.revs {
 		has := values[fmt.Sprint("/k/", i)] == fmt.Sprint(i)
 		if has != (rev <= r.Rev) {

@@ -35,7 +35,7 @@ func newTimeline() store.Restore {
 // it. st can't be used afterwards. onLoaded is as in Options.
 func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.Store, onLoaded func()) (*Restored, error) {
 	out := &Restored{
-		Name: id.Name, Rev: st.Rev(), Time: time.Unix(0, st.Time()).UTC(), Files: st.Files(), Epoch: st.Config().Epoch,
+		Name: id.Name, Rev: st.Rev(), Files: st.Files(), Epoch: st.Config().Epoch,
 		Risen: st.Raised(), History: st.Config().History,
 	}
 	out.Leases = fixEtcdKeys(st, id.Name)
