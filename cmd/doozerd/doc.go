@@ -1,6 +1,6 @@
 // Command doozerd runs a node of a doozer cluster.
 //
-//	doozerd --name a --data-dir /var/lib/doozer --cluster a=h1:8056,b=h2:8056,c=h3:8056
+//	doozerd --node a.node --data-dir /var/lib/doozer
 //	doozerd demo
 //
 // Every flag can also be set by an environment variable, for example --data-dir by

@@ -77,12 +77,6 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has lost its connection to a peer: a node or link is down"}
-      # A node has no key file, so any program that reaches it can read and write everything.
-      - alert: DoozerOpen
-        expr: doozer_open > 0
-        for: 1m
-        labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }}: any program that can connect may read and write everything"}
       # In your own PKI, a node's certificate or one of its authorities was not renewed.
       - alert: DoozerCertificateExpires
         # The second condition is for certificates that live for less than a month.
@@ -102,7 +96,7 @@ groups:
       # is not written.
       - alert: DoozerWarning
         # The other kinds have their own alerts.
-        expr: doozer_warning{kind!~"access|certificate|clients|clock|commit|disk|level|open|repair|size|stale|sync"} > 0
+        expr: doozer_warning{kind!~"access|certificate|clients|clock|commit|disk|level|repair|size|stale|sync"} > 0
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has a warning of the kind {{ $labels.kind }}: see 'doozer status'"}

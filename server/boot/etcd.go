@@ -26,15 +26,11 @@ func (n *Node) listenEtcd() (err error) {
 	if n.etcdLis, err = n.network.Open(ports.Etcd, n.cfg.Etcd); err != nil {
 		return err
 	}
-	if n.cfg.keys == nil && !n.cfg.Insecure && !address.IsLoopback(n.etcdLis.Addr().String()) {
-		return fmt.Errorf("--etcd %s: this node has no key, so other machines could change all keys: "+
-			"run 'doozerd init', use a loopback address, or serve all callers with --insecure", n.cfg.Etcd)
-	}
 	n.addrs.Etcd = ports.DialAddr(n.cfg.Etcd, n.etcdLis)
 	if host, port, _ := net.SplitHostPort(n.addrs.Etcd); address.IsAny(host) {
 		n.addrs.Etcd = net.JoinHostPort(address.Host(n.addrs.Advertise), port)
 	}
-	return nil
+	return n.checkOpen("--etcd", n.cfg.Etcd, n.etcdLis)
 }
 
 // openEtcd starts to serve the etcd port, as a client of this node alone. It is the last step

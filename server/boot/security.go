@@ -21,7 +21,6 @@ type security struct {
 	keys     *keys.Keys         // nil without --node and --tls
 	pki      bool               // --tls: the certificates belong to the user's own PKI
 	insecure bool               // --insecure: callers without a key are served too
-	exposed  bool               // other machines reach the node, but it has no keys; see openWarning
 	member   *membership.Member // set by open
 }
 

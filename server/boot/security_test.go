@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"fmt"
 	"io"
 	"math/big"
 	"net"
@@ -194,26 +195,29 @@ func TestPKIOfAnotherHost(t *testing.T) {
 	}
 }
 
-// TestOpenWarning checks that a node without a key warns if other machines can
+// TestOpenNeedsInsecure checks that a node without a key refuses to start if other machines can
 // reach it, unless --insecure is set.
-func TestOpenWarning(t *testing.T) {
+func TestOpenNeedsInsecure(t *testing.T) {
+	const local, all = "127.0.0.1:0", "0.0.0.0:0"
 	for _, c := range []struct {
-		listen   string
-		insecure bool
-		want     string
+		listen, peers string
+		insecure      bool
+		refused       string
 	}{
-		{"127.0.0.1:0", false, ""},
-		{"0.0.0.0:0", false, openWarning},
-		{"0.0.0.0:0", true, ""},
+		{local, local, false, ""},
+		{all, local, false, "--listen"},
+		{local, all, false, "--peer-listen"},
+		{all, all, true, ""},
 	} {
-		n, err := Start(Config{DataDir: t.TempDir(), Listen: c.listen, PeerListen: "127.0.0.1:0", Web: "false", Insecure: c.insecure})
-		if err != nil {
-			t.Fatal(err)
+		n, err := Start(Config{DataDir: t.TempDir(), Listen: c.listen, PeerListen: c.peers, Web: "false", Insecure: c.insecure})
+		if err == nil {
+			n.Stop(t.Context())
 		}
-		if got := n.warnings(); got != c.want {
-			t.Errorf("%+v: warning %q", c, got)
+		text := fmt.Sprint(err)
+		namesBoth := strings.HasPrefix(text, c.refused) && strings.HasSuffix(text, "--insecure")
+		if c.refused == "" && err != nil || c.refused != "" && !namesBoth {
+			t.Errorf("%+v: %v", c, err)
 		}
-		n.Stop(t.Context())
 	}
 }
 
