@@ -1,4 +1,5 @@
-// Package exception defines what an except line of an access rule hides.
+// Package exception defines what an except line of an access rule hides, and what
+// "doozer apply --exclude" protects.
 //
 // A right that misses its files is noticed at once, but an exception that misses them is
 // not. So an exception hides all files that its author may have meant. Nodes apply this
@@ -14,15 +15,20 @@ import (
 )
 
 // Readings returns glob, followed by the other valid globs that it may stand for: the
-// elements of a list with commas, and the files of etcd keys. The caller must add the
-// files below each of them.
+// elements of a list with commas, those of AsInGit, and the files of etcd keys. The caller
+// must add the files below each of them.
 func Readings(glob string) []string {
-	others := etcdFiles(glob)
+	parts := []string{glob}
 	if strings.Contains(glob, ",/") || strings.HasSuffix(glob, ",") {
 		for part := range strings.SplitSeq(glob, ",") {
-			part = strings.TrimSuffix(part, "/")
-			others = append(others, part)
-			others = append(others, etcdFiles(part)...)
+			parts = append(parts, strings.TrimSuffix(part, "/"))
+		}
+	}
+	var others []string
+	for _, part := range parts {
+		for _, form := range AsInGit(part) {
+			others = append(others, form)
+			others = append(others, etcdFiles(form)...)
 		}
 	}
 	all := []string{glob}
@@ -32,6 +38,27 @@ func Readings(glob string) []string {
 		}
 	}
 	return all
+}
+
+// maxDeep limits the **/ in a glob that AsInGit expands, since each doubles the result.
+// Beyond it, each becomes **, which matches more than git would.
+const maxDeep = 3
+
+// AsInGit returns glob, followed by globs for what only git would match with it. There, /**/
+// also matches a single slash.
+func AsInGit(glob string) []string {
+	if strings.Count(glob, "**/") > maxDeep {
+		return []string{glob, strings.ReplaceAll(glob, "**/", "**")}
+	}
+	head, tail, found := strings.Cut(glob, "/**/")
+	if !found {
+		return []string{glob}
+	}
+	var forms []string
+	for _, rest := range AsInGit("/" + tail) {
+		forms = append(forms, head+"/**"+rest, head+rest)
+	}
+	return forms
 }
 
 // etcdFiles returns globs for the files of the etcd keys that glob names. Those files end

@@ -25,6 +25,7 @@
 //
 // An except line that matches a directory also excepts all files below it. A read or
 // write line with the name of a directory does not, so Check rejects it if it is new.
+// Only in an except line does /**/ also match a single slash, as in git.
 //
 // An invalid file grants no rights. If two files have the same key, callers with
 // that key have no rights.

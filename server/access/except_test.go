@@ -1,6 +1,7 @@
 package access
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/doozer-store/doozer/internal/etcdfile"
@@ -37,6 +38,14 @@ func TestExceptHidesWhatWasMeant(t *testing.T) {
 		{"/etcd/%/app/.env", key("app/.env"), key("app/env")},
 		{"/etcd/*/schlüssel", key("/app/schlüssel/a"), key("/app/a")},
 		{"/etcd/app/.env=", key("/app/.env"), key("/app/env")},
+		{"/**/secrets", "/secrets/db", "/my-secrets/db"},
+		{"/app/**/password", "/app/password", "/app/no-password"},
+		{"/a/**/b/**/c", "/a/b/x/c", "/a/x/c"},
+		{"/a/**/b/**/c", "/a/x/b/c", "/a/b/xc"},
+		{"/a/**/**/b", "/a/b", "/a/xb"},
+		{"/a" + strings.Repeat("/**/b", 100), "/a" + strings.Repeat("/b", 100), "/a/b"},
+		{"/x,/app/**/password", "/app/password", "/app/x"},
+		{"/etcd/app/**/password", key("/app/password"), key("/app/passwords")},
 		{"/**.pem", key("/app/a.pem"), key("/app/a.txt")},
 	} {
 		r, err := Parse("web", "write /**\nexcept "+c.except)

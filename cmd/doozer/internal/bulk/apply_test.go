@@ -273,6 +273,8 @@ func TestApplyExcludes(t *testing.T) {
 			"--exclude **/keys":                "keys/a d/keys/a",
 			"--exclude ./keys --exclude d/*.*": "keys/a d/x.md",
 			"--exclude PATH/keys/**":           "keys/a",
+			"--exclude PATH/**/keys":           "keys/a d/keys/a",
+			"--exclude d/**/keys/**/a":         "d/keys/a",
 		} {
 			count++
 			dir := fmt.Sprint("/app", count)
@@ -342,6 +344,7 @@ func TestApplyRefuses(t *testing.T) {
 			"good /ctl/access":             "belongs to doozer",
 			"good /app --exclude /secrets": "not below /app",
 			"good /app --exclude [a]":      "--exclude",
+			"good /app --exclude a,*.md":   "--exclude 'a' --exclude '",
 			"good /app --exclude ''":       "--exclude",
 		} {
 			usesNoRev(t, n, clitest.Step{Line: "apply --yes " + args, Status: cli.StatusUsage, Stderr: ".*" + stderr + ".*"})

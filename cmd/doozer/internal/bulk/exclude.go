@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/doozer-store/doozer/internal/exception"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -20,15 +21,21 @@ func newExclusion(dir string, patterns []string) (*exclusion, error) {
 	e := &exclusion{dir: dir}
 	for _, pattern := range patterns {
 		for _, full := range fullGlobs(dir, pattern) {
-			g, err := store.CompileGlob(full)
-			if err != nil {
-				return nil, fmt.Errorf("--exclude '%s': %w", pattern, err)
+			for _, form := range exception.AsInGit(full) {
+				g, err := store.CompileGlob(form)
+				if err != nil {
+					return nil, fmt.Errorf("--exclude '%s': %w", pattern, err)
+				}
+				e.globs = append(e.globs, g)
 			}
 			// "/secrets" would protect nothing, although it does in .gitignore.
 			if !strings.HasPrefix(full, dir+"/") && !strings.HasPrefix(full, "/**") {
 				return nil, fmt.Errorf("--exclude '%s' is not below %s: begin it with %[2]s/, or with ./ for the top of DIR", pattern, dir)
 			}
-			e.globs = append(e.globs, g)
+		}
+		if strings.Contains(pattern, ",") {
+			return nil, fmt.Errorf("--exclude takes one glob, in which ? matches a comma; for several, write: --exclude '%s'",
+				strings.ReplaceAll(strings.Trim(pattern, ","), ",", "' --exclude '"))
 		}
 	}
 	return e, nil
