@@ -118,13 +118,16 @@ func newKeyFor(template *x509.Certificate, by *signer, from, to time.Time) (*sig
 	return s, err
 }
 
+// signerPrefix begins the name in the certificate of a signing key.
+const signerPrefix = "doozer cluster "
+
 // newSigner creates a signing key. Its name is random. Otherwise, the certificates
 // of two clusters could be told apart only by their signatures.
 func newSigner() (*signer, error) {
 	name := make([]byte, 8)
 	_, _ = rand.Read(name) // never fails
 	return newKey(&x509.Certificate{
-		Subject: pkix.Name{CommonName: "doozer cluster " + hex.EncodeToString(name)},
+		Subject: pkix.Name{CommonName: signerPrefix + hex.EncodeToString(name)},
 		IsCA:    true, KeyUsage: x509.KeyUsageCertSign,
 	}, nil)
 }

@@ -84,10 +84,13 @@ func TestApplyConfigMap(t *testing.T) {
 	})
 }
 
-func TestApplyWarnsOfPlaceholders(t *testing.T) {
+func TestApplyRefusesPlaceholders(t *testing.T) {
 	inEmptyDir(t, func(t *testing.T, n *clitest.Node) {
-		texts{"a": "\x00GITCRYPT\x00x", "b": "version https://git-lfs.github.com/spec/v1\n"}.save(t, "in")
-		clitest.Step{Line: "apply in /app --yes", Stderr: ".*in/a is still encrypted.*in/b is a pointer.*"}.On(t, n)
+		texts{"a": "\x00GITCRYPT\x00x", "b": "version https://git-lfs.github.com/spec/v1\n", "c": "1"}.save(t, "in")
+		const line = "apply in /app --yes"
+		usesNoRev(t, n, clitest.Step{Line: line, Status: cli.StatusUsage, Stderr: ".*in/a is still encrypted.* --exclude '/app/a'\n.*"})
+		usesNoRev(t, n, clitest.Step{Line: line + " --exclude /app/a", Status: cli.StatusUsage, Stderr: ".*in/b is a pointer.*"})
+		clitest.Step{Line: line + " --exclude /app/a --exclude /app/b", Stderr: applied}.On(t, n)
 	})
 }
 
