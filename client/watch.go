@@ -46,6 +46,8 @@ func (c *Client) Watch(ctx context.Context, glob string, opts ...WatchOption) it
 // Wait returns the first change with a rev of at least from to a file that matches
 // glob. If from is 0, it returns the next change. It returns ErrTooLate if from is
 // older than the history.
+//
+// Of a transaction, Wait returns only the first change. To see every change, use Watch.
 func (c *Client) Wait(ctx context.Context, glob string, from int64) (Event, error) {
 	w := c.Watcher(glob, From(from), NoResync())
 	defer w.Close()

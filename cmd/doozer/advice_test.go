@@ -48,6 +48,7 @@ func TestAdviceWorks(t *testing.T) {
 		},
 		{before: "set /app/a 1; set /app/b 2", line: "revert /app --to REV", then: clitest.Step{Line: "get /app/b", Stdout: "2"}},
 		{before: "set '/a b' old", line: "set '/a b' ''", prints: "old"},
+		{before: "ring cache new", line: "ring ls", prints: ".*cache.*"},
 		{line: "ring cache", then: clitest.Step{Line: "ring cache", Stderr: ".*"}},
 		{before: "set /etcd/db= 1; set /etcd/db= 2; set /etcd/db/a= 3", line: "forget /etcd/db", then: clitest.Step{Line: "log /etcd/db=", Stdout: "^$", Stderr: ".*"}},
 		{before: expired, line: "get /x -a old.key", prints: ".*PRIVATE KEY.*"},

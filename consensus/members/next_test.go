@@ -133,6 +133,7 @@ func TestNext(t *testing.T) {
 		{"remove a standby", "a b c | d~leave", 3, "remove4", "d leaves", nil},
 		{"remove a voter", "a b c~leave | d+", 3, "promote4 demote3", "", nil},
 		{"remove a voter without a standby", "a b c~leave", 3, "", "no standby can replace it", nil},
+		{"remove two of five voters", "a b c d~leave e~leave", 5, "", "doozer cluster size 3", nil},
 		{"remove the leader", "a~leave b c | d+", 3, "transfer", "transfers leadership", nil},
 		{"remove the leader without a standby", "a~leave b c", 3, "", "no standby can replace it", nil},
 		{"remove the leader where the others are silent", "a~leave b? c? | d+", 3, "", "no other voter can lead", nil},

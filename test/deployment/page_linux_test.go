@@ -99,7 +99,7 @@ func (s *site) follow(t *testing.T, text string) {
 		}
 		for _, c := range block {
 			switch {
-			case c.text == "make -C ~/doozer dist": // has run outside, where Go is
+			case c.text == "make -C ~/doozer dist SYSTEMS=linux/amd64": // has run outside, where Go is
 				shell(t, `mkdir -p "$2/dist"
 					cp -r "$1" "$2/dist/out"
 					cp -r ../../packaging "$2"`, s.dist, s.admin.root+"/root/doozer")

@@ -151,7 +151,7 @@ func TestRealSharing(t *testing.T) {
 			Line:   "get /secret/a",
 			Status: 2,
 			Stderr: `.*denied: page may not read it; it may: read /\*\*, ` +
-				`except /secret/\*\* /\*\*/password /\*\*/password/\*\* /\*\*/password= /\*\*/password=/\*\*\n`,
+				`except /secret/\*\* /\*\*/password /\*\*/password/\*\* /\*\*/password= /\*\*/password=/\*\* and 2 more\n`,
 		}},
 		{"page", clitest.Step{Line: "find /secret/*", Status: 2, Stderr: `.*denied.*`}},
 		{"page", clitest.Step{Line: "backup " + filepath.Join(dir, "page.backup"), Stdout: `.*page.backup: rev .*\n`}},

@@ -52,7 +52,8 @@ func TestHistory(t *testing.T) {
 			{Line: "watch /h/0 --from 1", Status: 2, Stderr: `doozer: watch /h/0: rev is older than the history.*: doozer watch '/h/0' --snapshot\n`},
 			{Line: "log /h/0 --from 1", Status: 2, Stderr: `doozer: log /h/0: rev is older than the history.*\n`},
 			{Line: "log /h/* --from 1", Status: 2, Stdout: `\d+ [^\n]* /h/1  2\n.*`, Stderr: `.*/h/0 goes back only to .*lacks changes.*`},
-			{Line: "log /** --from 1 -n 1", Stdout: `.* /h/0  2\n`, Stderr: `.*/h/0 goes back only to .*`},
+			{Line: "log /** --from 1 -n 1", Stdout: `.* /h/0  2\n`},
+			{Line: "log /** --from 1", Stdout: `.* /h/0 +2\n`, Stderr: `.*/h/0 goes back only to .*`},
 		} {
 			s.On(t, n)
 		}

@@ -182,6 +182,9 @@ func (c *command) ring(ctx context.Context, cmd *cobra.Command, args []string, f
 	err = call.action.run(c, ctx, &call)
 	var op *client.OpError
 	if errors.Is(err, client.ErrNotExist) && errors.As(err, &op) && op.Path == path {
+		if call.name == "ls" || call.name == "list" {
+			return fmt.Errorf("%w; to list all rings, run '%s ring'", client.ErrNotExist, c.Invocation())
+		}
 		return fmt.Errorf("%w; create the ring with '%s ring %s new'", client.ErrNotExist, c.Invocation(), call.name)
 	}
 	return err
