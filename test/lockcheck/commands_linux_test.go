@@ -161,32 +161,3 @@ func (tr *trial) run() {
 }
 
 func (tr *trial) logged(event string) bool { return strings.Contains(tr.read("log"), event) }
-
-// If a program survives Ctrl-C and SIGTERM, the key that doozer names ends the wait, also
-// if nothing is left of the process group that has the terminal.
-func TestWayOut(t *testing.T) {
-	need.NoRace(t, "all of the code runs in other processes")
-	need.Program(t, "dash")
-	need.Program(t, "timeout")
-	need.Signals()
-	c := cluster.Start(t, cluster.Options{Binary: programs.Doozerd(t), Nodes: 1})
-	const stubborn = `dash -c 'trap "" INT QUIT TERM; echo old runs >>log; exec sleep 100' &` + "\nwait"
-	for name, file := range map[string]string{"same group": stubborn, "other group": "timeout 1h " + stubborn} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			tr := newTrial(t, c, start{name: name, command: "dash start", file: file}, ending{name: "way out", verb: plainLock, lock: "NAME", terminal: true})
-			tr.startOld()
-			tr.await("the old server runs", func() bool { return tr.logged("old runs") })
-			tr.doozer(plainLock + " -- ./server serve next")
-			tr.await("the next holder waits", tr.hasWaiter)
-			typing("\x03")(tr)
-			tr.await("doozer names the key", func() bool { return strings.Contains(tr.read("output"), `Ctrl-\`) })
-			if tr.logged("next ") {
-				t.Fatalf("the next holder has not waited\n%s", tr)
-			}
-			_, err := tr.keyboard.WriteString("\x1a\x1c") // Ctrl-Z must not block the way
-			tr.must(err)
-			tr.await("the next server starts", func() bool { return tr.logged("next runs") })
-		})
-	}
-}

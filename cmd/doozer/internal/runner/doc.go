@@ -7,8 +7,8 @@
 // runs under a lock, the guard stops it before another client can acquire the lock,
 // even if doozer is suspended or killed.
 //
-// A command ends when its first process exits. If a signal has caused that, the guard
-// also waits for the command's other programs, except daemons: see programs.go.
+// A command ends when its first process exits. After a signal, the guard also stops
+// the command's other programs, except daemons: see programs.go.
 //
 // # Goroutines
 //

@@ -32,8 +32,11 @@ func send(pid int, sig syscall.Signal) {
 	}
 }
 
-// groupOf returns the process group of a process, or 0 if it is gone.
+// groupOf returns the process group of a process, or 0 if it is gone. A negative pid is a group.
 func groupOf(pid int) int {
+	if pid < 0 {
+		return -pid
+	}
 	group, err := unix.Getpgid(pid)
 	if err != nil {
 		return 0

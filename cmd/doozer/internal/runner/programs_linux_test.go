@@ -41,6 +41,11 @@ func newScript(t *testing.T, text string) *script {
 
 func (s *script) await(name string) string { return awaitFile(filepath.Join(s.dir, name)) }
 
+func (s *script) wrote(name string) bool {
+	_, err := os.Stat(filepath.Join(s.dir, name))
+	return err == nil
+}
+
 func (s *script) program() int {
 	pid, err := strconv.Atoi(s.await("pid"))
 	if err != nil {
@@ -63,25 +68,13 @@ func (s *script) awaitWitness() {
 	until(func() bool { return len(childrenOf(strconv.Itoa(s.guard.cmd.Process.Pid))) == 2 })
 }
 
-// signalUnseen sends a signal while the guard is suspended, as on a busy machine. The guard
-// goes on when the script has started its program.
-func (s *script) signalUnseen(pid int, sig syscall.Signal) {
-	guard := s.guard.cmd.Process.Pid
-	s.awaitWitness()
-	syscall.Kill(guard, syscall.SIGSTOP)
-	until(func() bool { return statField(guard, 3) == "T" })
-	syscall.Kill(pid, sig)
-	s.program()
-	syscall.Kill(guard, syscall.SIGCONT)
-}
-
 func until(ok func() bool) {
 	for !ok() {
 		time.Sleep(time.Millisecond)
 	}
 }
 
-// together runs subtests all at once, because they mostly wait for quietWait.
+// together runs subtests all at once, because they mostly wait.
 func together(t *testing.T, tests map[string]func(*testing.T)) {
 	done := make(chan bool)
 	for name, test := range tests {
@@ -92,127 +85,100 @@ func together(t *testing.T, tests map[string]func(*testing.T)) {
 	}
 }
 
-// A trap may start a daemon before the guard has noticed the signal.
-func TestTrapOutrunsGuard(t *testing.T) {
-	t.Parallel()
-	need.Program(t, "setsid")
-	tests := make(map[string]func(*testing.T))
-	for _, c := range []struct {
-		name, program string
-		signal        syscall.Signal
-		outlives      bool
-	}{
-		{"nohup", "nohup sleep 100", syscall.SIGTERM, true},
-		{"late nohup", "(sleep 0.2; exec nohup sleep 100)", syscall.SIGINT, true},
-		{"late setsid", "(sleep 0.2; exec setsid sleep 100)", syscall.SIGINT, true},
-		{"unharmed by the signal", "sleep 100", syscall.SIGTERM, true},
-		{"may be a server that ignores Ctrl-C", "sleep 100", syscall.SIGINT, false},
-	} {
-		tests[c.name] = func(t *testing.T) {
-			s := newScript(t, "trap '"+c.program+" & echo $! >pid; exit 1' INT TERM; "+awaitSignal)
-			s.Grace = time.Millisecond // must not end a program that may become a daemon
-			if !c.outlives {
-				s.guard.warn = func(string) {}
-			}
-			s.Started = func(pid int) { s.signalUnseen(-pid, c.signal) }
-			if got := s.run(); got != c.outlives {
-				t.Errorf("the program has outlived the script: %t", got)
-			}
-		}
-	}
-	tests["only the shell gets the signal"] = func(t *testing.T) {
-		s := newScript(t, "trap 'nohup sleep 100 & echo $! >pid; trap - TERM; kill $$' TERM; "+awaitSignal)
-		s.Started = func(pid int) { s.signalUnseen(pid, syscall.SIGTERM) }
-		if !s.run() {
-			t.Error("the daemon was killed")
-		}
-	}
-	together(t, tests)
-}
-
-// reloading starts a program that survives SIGHUP, and ignores Ctrl-C.
-const reloading = `sh -c 'trap : HUP; echo $$ >pid; while :; do sleep 0.1; done' & `
-
-// A script that exits soon after a signal may have run a slow trap, whatever its status.
-func TestExitAfterSignal(t *testing.T) {
-	t.Parallel()
-	tests := make(map[string]func(*testing.T))
-	for _, c := range []struct {
-		name, then string
-		signal     syscall.Signal
-	}{
-		{"success", "sleep 2; exit 0", syscall.SIGHUP},
-		{"failure", "sleep 2; exit 1", syscall.SIGHUP},
-		{"no further work", "exit 0", syscall.SIGHUP},
-		{"Ctrl-C", "sleep 2; exit 0", syscall.SIGINT},
-	} {
-		tests[c.name] = func(t *testing.T) {
-			s := newScript(t, "trap : HUP INT; "+reloading+"echo >ready; wait; "+c.then)
-			s.guard.warn = func(string) { syscall.Kill(s.program(), syscall.SIGKILL) }
-			s.Started = func(pid int) {
-				s.await("ready")
-				s.program()
-				until(func() bool { return sleeps(pid) })
-				s.signals <- c.signal
-			}
-			if s.run() {
-				t.Error("the program has outlived the script")
-			}
-		}
-	}
-	together(t, tests)
-}
-
-// An interactive shell goes on after Ctrl-C, so its later exit is normal.
-func TestInterruptAtPrompt(t *testing.T) {
-	t.Parallel()
-	s := newScript(t, "trap : INT; "+reloading+"trap '' TSTP QUIT; echo >ready; wait; sleep 1; exit 130")
-	s.Started = func(pid int) {
-		s.await("ready")
-		s.program()
-		until(func() bool { return sleeps(pid) })
-		s.signals <- syscall.SIGINT
-	}
-	if !s.run() {
-		t.Error("the daemon was killed")
-	}
-}
+// polite starts a program that survives SIGHUP and SIGINT. It notes each SIGTERM in the file
+// "terms", and exits a second after the first.
+const polite = `sh -c 'trap : HUP; trap "echo >>terms; n=10" TERM; echo $$ >pid; n=-1
+	while [ $n != 0 ]; do sleep 0.1; n=$((n-1)); done; echo >stopped' & until [ -s pid ]; do sleep 0.01; done; `
 
 // stubborn starts a program that only SIGKILL ends.
 const stubborn = `sh -c 'trap "" TERM; echo $$ >pid; exec sleep 100' & `
 
 const noGrace = -1
 
+// After a signal, the remaining programs get exactly one SIGTERM, and time to shut down.
+func TestRemainingPrograms(t *testing.T) {
+	t.Parallel()
+	need.Program(t, "timeout")
+	forward := func(sig syscall.Signal) func(*script, int) {
+		return func(s *script, _ int) { s.signals <- sig }
+	}
+	toGroup := func(sig syscall.Signal) func(*script, int) {
+		return func(s *script, pid int) {
+			s.awaitWitness()
+			syscall.Kill(-pid, sig)
+		}
+	}
+	const exitsAtSignal = "trap 'exit 0' HUP INT TERM; " + polite + awaitSignal
+	tests := make(map[string]func(*testing.T))
+	for _, c := range []struct {
+		name, script string
+		signal       func(s *script, pid int)
+	}{
+		{"failed reload", exitsAtSignal, forward(syscall.SIGHUP)},
+		{"SIGTERM", exitsAtSignal, forward(syscall.SIGTERM)},
+		{"SIGINT to the group", exitsAtSignal, toGroup(syscall.SIGINT)},
+		{"SIGTERM to the group", exitsAtSignal, toGroup(syscall.SIGTERM)},
+		{"started by a trap", "leave() { " + polite + "exit 0; }; trap leave INT; " + awaitSignal, forward(syscall.SIGINT)},
+		{"crash", polite + "kill -9 $$", nil},
+		{"crash without exec", polite + "sh -c 'kill -9 $$'; exit $?", nil},
+		{"timeout", polite + "timeout 0.01 sleep 100; exit $?", nil},
+	} {
+		tests[c.name] = func(t *testing.T) {
+			s := newScript(t, c.script)
+			s.guard.warn = func(string) {}
+			if c.signal != nil {
+				s.Started = func(pid int) {
+					s.await("ready")
+					c.signal(s, pid)
+				}
+			}
+			if s.run() || !s.wrote("stopped") {
+				t.Error("the guard has not waited for the shutdown")
+			}
+			if terms, _ := os.ReadFile(filepath.Join(s.dir, "terms")); len(terms) != 1 {
+				t.Errorf("SIGTERM was sent %d times", len(terms))
+			}
+		}
+	}
+	together(t, tests)
+}
+
+// A daemon that a script starts in its last line has time to call setsid.
+func TestLateDaemon(t *testing.T) {
+	t.Parallel()
+	need.Program(t, "setsid")
+	s := newScript(t, "(sleep 0.02; exec setsid sleep 100) & echo $! >pid; exit 130")
+	s.Grace = 0
+	if !s.run() {
+		t.Error("the daemon was killed")
+	}
+}
+
 // TestGraceOfPrograms checks when the programs of an ended command get SIGKILL.
 func TestGraceOfPrograms(t *testing.T) {
 	t.Parallel()
 	need.Program(t, "setsid")
 	together(t, map[string]func(*testing.T){
-		"crash":                   func(t *testing.T) { testCrash(t, time.Second) },
-		"crash without a grace":   func(t *testing.T) { testCrash(t, noGrace) },
-		"reload":                  testReload,
+		"crash":                   func(t *testing.T) { testLimit(t, syscall.SIGKILL, time.Second) },
+		"crash without a grace":   func(t *testing.T) { testLimit(t, syscall.SIGKILL, noGrace) },
+		"SIGHUP without a grace":  func(t *testing.T) { testLimit(t, syscall.SIGHUP, noGrace) },
 		"SIGTERM without a grace": func(t *testing.T) { testLongShutdown(t, syscall.SIGTERM) },
-		"SIGHUP without a grace":  func(t *testing.T) { testLongShutdown(t, syscall.SIGHUP) },
-		"SIGPIPE in a trap":       testBrokenTrap,
+		"SIGINT without a grace":  func(t *testing.T) { testLongShutdown(t, syscall.SIGINT) },
 		"new workers":             testNewWorkers,
+		"late heartbeat":          testLateHeartbeat,
 	})
 }
 
-// The workers of a server that has crashed may ignore SIGTERM. They must not keep the Hold.
-func testCrash(t *testing.T, grace time.Duration) {
+// The programs of a script that has died of sig may ignore SIGTERM. They must not keep the Hold.
+func testLimit(t *testing.T, sig syscall.Signal, grace time.Duration) {
 	s := newScript(t, "setsid sh -c 'echo $$ >daemon; exec sleep 100' & "+stubborn+awaitSignal)
-	s.guard.warn = func(text string) {
-		if !strings.Contains(text, "SIGKILL follows") {
-			t.Error("warning:", text)
-		}
-		s.signals <- syscall.SIGTERM // must not cancel the limit
-	}
+	s.guard.warn = func(string) { s.signals <- syscall.SIGTERM } // must not cancel the limit
 	s.Grace = grace
 	var daemon int
 	s.Started = func(pid int) {
 		s.program()
 		daemon, _ = strconv.Atoi(s.await("daemon"))
-		syscall.Kill(pid, syscall.SIGKILL)
+		syscall.Kill(pid, sig)
 	}
 	began := time.Now()
 	if s.run() || time.Since(began) > time.Minute {
@@ -223,60 +189,42 @@ func testCrash(t *testing.T, grace time.Duration) {
 	}
 }
 
-// A reload ends a plain script, but not its server. The grace must not begin.
-func testReload(t *testing.T) {
-	s := newScript(t, reloading+awaitSignal)
-	s.Grace = time.Millisecond
-	survived := false
-	s.guard.warn = func(string) { survived = syscall.Kill(s.program(), syscall.SIGKILL) == nil }
-	s.Started = func(int) {
-		s.program()
-		s.signals <- syscall.SIGHUP
-	}
-	if s.run() || !survived {
-		t.Error("the guard has not waited for the server")
-	}
-}
-
 // onTerm returns the start of a server that runs trap at SIGTERM.
 func onTerm(trap string) string {
 	return `sh -c 'trap "` + trap + `" TERM; echo $$ >pid; for i in $(seq 1000); do sleep 0.1; done' & `
 }
 
-// newSlowScript returns a script without a grace, whose server needs more than crashGrace
-// to shut down. The test fails unless the server finishes.
-func newSlowScript(t *testing.T, then string) *script {
-	shutdown := fmt.Sprintf("sleep %.0f; echo >stopped; exit", crashGrace.Seconds()+1)
-	s := newScript(t, onTerm(shutdown)+then)
+// If a person stops doozer, and has given no grace, a shutdown may take longer than defaultGrace.
+func testLongShutdown(t *testing.T, sig syscall.Signal) {
+	shutdown := fmt.Sprintf("sleep %.0f; echo >stopped; exit", defaultGrace.Seconds()+1)
+	s := newScript(t, onTerm(shutdown)+awaitSignal)
 	s.guard.warn = func(string) {}
 	s.Grace = noGrace
-	t.Cleanup(func() {
-		if _, err := os.Stat(filepath.Join(s.dir, "stopped")); err != nil {
-			t.Error("the shutdown was cut short")
-		}
-	})
-	return s
-}
-
-// Somebody who signals only the script has caused no crash.
-func testLongShutdown(t *testing.T, sig syscall.Signal) {
-	s := newSlowScript(t, awaitSignal)
-	s.Started = func(pid int) {
-		s.program()
-		syscall.Kill(pid, sig)
-	}
-	s.run()
-}
-
-// SIGTERM to a whole pipeline also ends the reader of a trap's output.
-func testBrokenTrap(t *testing.T) {
-	s := newSlowScript(t, "trap 'kill -PIPE $$' TERM; "+awaitSignal)
 	s.Started = func(int) {
 		s.program()
-		s.await("ready")
-		s.signals <- syscall.SIGTERM
+		s.signals <- sig
 	}
-	s.run()
+	if s.run() || !s.wrote("stopped") {
+		t.Error("the shutdown was cut short")
+	}
+}
+
+// A command that has got SIGTERM for its deadline is killed, even if the Hold then recovers.
+func testLateHeartbeat(t *testing.T) {
+	s := newScript(t, "trap '' TERM; echo $$ >pid; exec sleep 100")
+	hold := rolling(time.Minute)
+	s.Hold = &hold
+	s.TTL = 6 * time.Second
+	s.Grace = time.Second
+	s.Started = func(int) {
+		s.program()
+		s.guard.sendOrder(order{Lost: true})
+		hold = rolling(time.Hour)
+		s.guard.Extend()
+	}
+	if exit, err := s.guard.Run(s.Job); err != nil || exit.Signal != syscall.SIGKILL {
+		t.Errorf("%+v, %v; want SIGKILL", exit, err)
+	}
 }
 
 // The grace also follows a SIGTERM that doozer has not sent. At its end, the workers that a
@@ -334,24 +282,4 @@ func (h *endingHold) Deadline() time.Duration {
 		return 0
 	}
 	return rolling(time.Hour).Deadline()
-}
-
-// The warning about a program names a way to end the wait. test/lockcheck tries it on a
-// terminal.
-func TestQuitEndsTheWait(t *testing.T) {
-	t.Parallel()
-	s := newScript(t, stubborn+awaitSignal)
-	var warning string
-	s.guard.warn = func(text string) {
-		warning = text
-		s.signals <- syscall.SIGQUIT
-	}
-	s.Started = func(int) {
-		s.program()
-		s.signals <- syscall.SIGINT
-	}
-	began := time.Now()
-	if s.run() || time.Since(began) > time.Minute || !strings.Contains(warning, "SIGQUIT") {
-		t.Errorf("the program was not killed after the warning %q", warning)
-	}
 }

@@ -26,9 +26,9 @@ type Command struct {
 	// command inherits the guard's.
 	Input    []byte
 	HasInput bool
-	// Grace is the time between SIGTERM and SIGKILL when doozer stops the command.
-	// It also limits the programs that outlive the command after another's SIGTERM, or
-	// after a crash. A negative value means no limit; the Job must then have no Stop.
+	// Grace is the time between SIGTERM and SIGKILL, for the command and for its remaining
+	// programs. A negative value means defaultGrace, or no limit after a forwarded SIGTERM
+	// or SIGINT; the Job must then have no Stop.
 	Grace time.Duration
 	// Clean kills the processes that the command leaves behind when it exits. They
 	// are always killed if the command had to be stopped.

@@ -202,7 +202,7 @@ func TestDaemons(t *testing.T) {
 		{"normal exit", daemon + ready + "exit 3", 0},
 		{"setsid", "setsid " + daemon + ready + idle, syscall.SIGTERM},
 		{"nohup", "trap exit QUIT; nohup " + daemon + ready + idle, syscall.SIGQUIT},
-		{"started by a trap", "leave() { " + daemon + `exit; }; trap leave TERM; echo >"$DIR/ready"; ` + idle, syscall.SIGTERM},
+		{"started by a trap", "leave() { setsid " + daemon + `exit; }; trap leave TERM; echo >"$DIR/ready"; ` + idle, syscall.SIGTERM},
 	} {
 		dir := t.TempDir()
 		signals := make(chan os.Signal, 1)
@@ -239,7 +239,7 @@ func TestSurvivorIsNamed(t *testing.T) {
 		close(lost)
 	}
 	exit, err := g.Run(Job{
-		Command: shell(t, `sh -c 'trap : USR1; echo $$ >`+ready+`; while :; do sleep 0.1; done'; true`),
+		Command: shell(t, `sh -c 'trap : USR1 TERM; echo $$ >`+ready+`; while :; do sleep 0.1; done'; true`),
 		Hold:    rolling(time.Hour), TTL: time.Hour, Lost: lost, Signals: signals,
 		Started: func(int) {
 			awaitFile(ready)
@@ -251,27 +251,6 @@ func TestSurvivorIsNamed(t *testing.T) {
 	}
 	if want := "waiting for process " + awaitFile(ready) + " (sh)"; !strings.Contains(warning, want) {
 		t.Errorf("warning %q, want %q", warning, want)
-	}
-}
-
-// An exit long after a reload is a normal exit. SIGTERM is never forgotten.
-func TestOldSignal(t *testing.T) {
-	for _, c := range []struct {
-		signal syscall.Signal
-		age    time.Duration
-		counts bool
-	}{
-		{syscall.SIGHUP, time.Second, true},
-		{syscall.SIGHUP, time.Hour, false},
-		{syscall.SIGTERM, time.Hour, true},
-	} {
-		w := &watchdog{running: running{start: &launch{}, exit: &Exit{}}}
-		w.noteSignal(c.signal, never)
-		w.exitedAt = w.interrupted.at + c.age
-		w.noteExit()
-		if counts := w.interrupted.signal != 0; counts != c.counts {
-			t.Errorf("%v, %v before the exit: counts is %t", c.signal, c.age, counts)
-		}
 	}
 }
 
