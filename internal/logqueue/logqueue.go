@@ -18,8 +18,9 @@ const (
 	maxBytes = 4 << 20
 	// maxWait limits the time that all calls of Write together wait in one second.
 	maxWait = 50 * time.Millisecond
-	// flushTimeout is the time without progress after which Flush gives up.
+	// flushTimeout limits the wait of Flush. After half of it, only lastBytes of lines remain.
 	flushTimeout = 1500 * time.Millisecond
+	lastBytes    = 1 << 10
 )
 
 // A Writer passes lines on in their order. Each call of Write is one line. A Writer is safe for
@@ -35,7 +36,6 @@ type Writer struct {
 	lines      [][]byte
 	size       int           // of lines, in bytes
 	drained    chan struct{} // closed when drain returns; nil unless it runs
-	progress   time.Time     // when drain last took a line
 	dropped    int64
 	unreported int64         // the part of dropped that the log does not mention yet
 	second     time.Time     // when the current second of maxWait began
@@ -77,13 +77,9 @@ func (q *Writer) Write(line []byte) (int, error) {
 func (q *Writer) add(line []byte) (drained <-chan struct{}, limit time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for len(q.lines) > 0 && q.size+len(line) > maxBytes {
-		q.pop()
-		q.dropped++
-		q.unreported++
-	}
 	q.lines = append(q.lines, line)
 	q.size += len(line)
+	q.trim(maxBytes)
 	if q.drained != nil {
 		return nil, 0 // the reader is behind
 	}
@@ -94,6 +90,15 @@ func (q *Writer) add(line []byte) (drained <-chan struct{}, limit time.Duration)
 		q.waited = 0
 	}
 	return q.drained, maxWait - q.waited
+}
+
+// trim drops the oldest lines beyond size bytes, but never the last. The caller holds q.mu.
+func (q *Writer) trim(size int) {
+	for len(q.lines) > 1 && q.size > size {
+		q.pop()
+		q.dropped++
+		q.unreported++
+	}
 }
 
 // pop removes the oldest line. The caller holds q.mu.
@@ -128,7 +133,6 @@ func (q *Writer) next() (line []byte, dropped int64, ok bool) {
 		q.drained = nil
 		return nil, 0, false
 	}
-	q.progress = time.Now()
 	dropped = q.unreported
 	q.unreported = 0
 	return q.pop(), dropped, true
@@ -141,24 +145,20 @@ func (q *Writer) Dropped() int64 {
 	return q.dropped
 }
 
-// Flush waits until all lines are written, or the reader has taken none for 1.5 s. A program calls
-// it before it exits.
+// Flush waits until all lines are written, for at most 1.5 s. A program calls it before it exits.
+// If the reader is too slow, Flush skips to the last lines, which say why the program exits.
 func (q *Writer) Flush() {
-	for since := time.Now(); ; {
+	for _, size := range []int{maxBytes, lastBytes} {
 		q.mu.Lock()
+		q.trim(size)
 		drained := q.drained
-		if q.progress.After(since) {
-			since = q.progress
-		}
 		q.mu.Unlock()
-		left := flushTimeout - time.Since(since)
-		if drained == nil || left <= 0 {
+		if drained == nil {
 			return
 		}
 		select {
 		case <-drained:
-			return
-		case <-time.After(left):
+		case <-time.After(flushTimeout / 2):
 		}
 	}
 }

@@ -60,6 +60,7 @@ func TestSlowReaderLosesNothing(t *testing.T) {
 			if waited := time.Since(began); waited > maxWait {
 				t.Errorf("with %v for a line, the program waited for %v", delay, waited)
 			}
+			time.Sleep(10000 * delay)
 			q.Flush()
 			if r.text.String() != want.String() || q.Dropped() != 0 {
 				t.Errorf("with %v for a line, %d of %d bytes arrived", delay, r.text.Len(), want.Len())
@@ -78,8 +79,7 @@ func TestBlockedReader(t *testing.T) {
 		for i := range 1 + extra + fit {
 			fmt.Fprint(q, line(i))
 		}
-		q.Flush()
-		if waited := time.Since(began); waited != maxWait+flushTimeout {
+		if waited := time.Since(began); waited != maxWait {
 			t.Errorf("the program waited for %v", waited)
 		}
 		if q.Dropped() != extra {
@@ -97,6 +97,31 @@ func TestBlockedReader(t *testing.T) {
 			t.Errorf("the log has %.20q", strings.Fields(r.text.String())[:5])
 		}
 	})
+}
+
+// A slow reader delays an exit only briefly, and still gets the last line, unless it is blocked.
+func TestFlushIsLimited(t *testing.T) {
+	for _, delay := range []time.Duration{20 * time.Millisecond, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newReader(delay)
+			close(r.open)
+			q := r.queue()
+			for i := range 3000 {
+				fmt.Fprintf(q, "%100d\n", i)
+			}
+			began := time.Now()
+			q.Flush()
+			if waited := time.Since(began); waited > flushTimeout {
+				t.Errorf("with %v for a line, Flush waited for %v", delay, waited)
+			}
+			if delay < time.Second {
+				if text := r.text.String(); !strings.Contains(text, "dropped") || !strings.HasSuffix(text, " 2999\n") {
+					t.Errorf("the log lacks the notice or the last line: %q", strings.Fields(text))
+				}
+			}
+			time.Sleep(100 * delay) // for the end of the queue's goroutine
+		})
+	}
 }
 
 func TestNoticeHasTheFormatOfTheLog(t *testing.T) {
