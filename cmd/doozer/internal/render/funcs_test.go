@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -109,4 +110,20 @@ func TestMissingFilesAreFollowed(t *testing.T) {
 			clitest.Step{Line: "render --once " + template + " " + result, Status: 2}.On(t, n)
 		}
 	})
+}
+
+// A shell reads each value back unchanged.
+func TestShellQuote(t *testing.T) {
+	for _, value := range []string{"", "pa$word", "it's \"`id`\" $(id) \\ ! *", "two\nlines\n", "\xff\r"} {
+		line, err := evaluate(t, fmt.Sprintf("V={{shellQuote %q}}", value))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := exec.Command("sh", "-c", string(line)+`; printf %s "$V"`).Output(); err != nil || string(got) != value {
+			t.Errorf("%s gives %q, %v; want %q", line, got, err, value)
+		}
+	}
+	if _, err := evaluate(t, `{{shellQuote "a\x00b"}}`); err == nil {
+		t.Error("a value with a NUL byte was accepted")
+	}
 }

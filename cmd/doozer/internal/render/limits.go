@@ -22,6 +22,16 @@ const (
 	maxReads = 100_000
 )
 
+// When a reader lists files instead of reading each. Only the speed depends on these.
+const (
+	// minGets is the number of single reads after which a list begins.
+	minGets = 16
+	// filesPerGet is about the number of small files in a list that cost as much as a single read.
+	filesPerGet = 100
+	// bytesPerFile is the size of a value that costs as much as another small file.
+	bytesPerFile = 512
+)
+
 const limitHint = "check the numbers that the template uses"
 
 var (

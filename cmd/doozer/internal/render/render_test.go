@@ -95,3 +95,16 @@ func TestRealRenderOnce(t *testing.T) {
 	}
 	check("[::1]:80 ::1 80 a x")
 }
+
+// --timeout limits each read of --once, and not the command. The error of a command says that
+// the file is already replaced, since a second call would not run it.
+func TestRealOnceRunsCommand(t *testing.T) {
+	t.Parallel()
+	c := clitest.StartReal(t, 1)
+	template, file := saveTemplate(t, "text")
+	clitest.Step{
+		Line:   "render --once --timeout 2s " + template + " " + file + " -- sh -c 'sleep 2.1; exit 3'",
+		Status: 2,
+		Stderr: `.*t.out is already replaced, but sh failed: exit status 3; run it yourself.*\n`,
+	}.Check(t, program, c.URI())
+}

@@ -1,0 +1,85 @@
+package render
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// awaitChange waits until a file that p has read changes. If limit is not 0, it
+// waits at most that long.
+func (p *page) awaitChange(limit time.Duration) error {
+	ctx, cancel := context.WithCancel(p.ctx)
+	defer cancel()
+	if limit > 0 {
+		var stop context.CancelFunc
+		ctx, stop = context.WithTimeout(ctx, limit)
+		defer stop()
+	}
+	waits := p.waits(ctx)
+	var wg sync.WaitGroup
+	errs := make([]error, len(waits))
+	for i, wait := range waits {
+		wg.Go(func() {
+			defer cancel()
+			err := wait()
+			if ctx.Err() == nil && !errors.Is(err, client.ErrTooLate) && !cli.IsUnreachable(err) {
+				errs[i] = err
+			}
+		})
+	}
+	if len(waits) == 0 {
+		<-ctx.Done() // the template reads no files, so its result never changes
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// waits returns a function for each watch that p needs. Each returns after a change.
+func (p *page) waits(ctx context.Context) (waits []func() error) {
+	listed := map[string]bool{}
+	for _, files := range p.read {
+		path := files.Globs[0]
+		glob := p.reader.files[path].glob
+		switch {
+		case p.hasReadDirOf(path), listed[glob]:
+		case glob != "" && len(files.Globs) == 1:
+			listed[glob] = true
+			waits = append(waits, func() error { return p.awaitListed(ctx, glob) })
+		default:
+			waits = append(waits, func() error {
+				_, err := files.Wait(ctx, p.db, p.rev+1)
+				return err
+			})
+		}
+	}
+	return waits
+}
+
+// hasReadDirOf reports whether the result depends on all files below a parent of path.
+func (p *page) hasReadDirOf(path string) bool {
+	for i := range len(path) {
+		if path[i] == '/' && !strings.HasPrefix(path[i:], "/**") && p.noted[path[:i]+"/**"] {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitListed waits until one of the paths changes that p has read from the list of glob.
+func (p *page) awaitListed(ctx context.Context, glob string) error {
+	for ev, err := range p.db.Watch(ctx, glob, client.From(p.rev+1), client.NoResync()) {
+		if errors.Is(err, client.ErrDenied) {
+			break // the next execution finds out whether it may still read the single files
+		}
+		if err != nil || p.noted[ev.Path] {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,99 @@
+package render
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/doozertest"
+)
+
+// getAll is a template that reads the first %d files of writeSites.
+const getAll = `{{range %d}}{{get (printf "/sites/%%d/host" .)}}{{end}}`
+
+func writeSites(t testing.TB, db *client.Client, n int) {
+	var txn client.Txn
+	for i := range n {
+		txn.Do = append(txn.Do, client.SetOp(fmt.Sprintf("/sites/%d/host", i), []byte("a")))
+	}
+	if _, err := db.Txn(t.Context(), txn); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// execute executes a template at the current rev.
+func execute(t testing.TB, db *client.Client, text string) (*page, string) {
+	tmpl, _, err := parseTemplate("t", text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := newPage(t.Context(), db, os.Getenv)
+	result, err := p.execute(tmpl)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p, string(result)
+}
+
+// Many paths share one list and one watch, which ignores the files that the template has not read.
+func TestManyGets(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		writeSites(t, n.DB, 101)
+		for _, text := range []string{fmt.Sprintf(getAll, 100), `{{$_ := ls "/sites"}}{{getOr "/sites/x/host" ""}}` + fmt.Sprintf(getAll, 100)} {
+			p, result := execute(t, n.DB, text)
+			gets := p.reader.lists["/sites/*/host"].gets
+			if watches := len(p.waits(t.Context())); result != strings.Repeat("a", 100) || gets != minGets || watches != 1 {
+				t.Errorf("%s = %s, with %d single reads and %d watches", text, result, gets, watches)
+			}
+		}
+		p, _ := execute(t, n.DB, fmt.Sprintf(getAll, 100))
+		for _, c := range []struct {
+			path  string
+			wakes bool
+		}{{"/sites/100/host", false}, {"/sites/99/host", true}} {
+			n.Write(t, c.path, "b")
+			began := time.Now()
+			if err := p.awaitChange(time.Minute); err != nil || (time.Since(began) < time.Minute) != c.wakes {
+				t.Errorf("a change of %s: %v after %v", c.path, err, time.Since(began))
+			}
+		}
+	})
+}
+
+// A few paths don't pay for the list of a large directory.
+func TestFewGetsOfManyFiles(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		writeSites(t, n.DB, 2*minGets*filesPerGet)
+		if p, _ := execute(t, n.DB, fmt.Sprintf(getAll, minGets)); len(p.reader.files) > minGets*(filesPerGet+1) {
+			t.Errorf("%d files were read", len(p.reader.files))
+		}
+	})
+}
+
+// BenchmarkChange measures what render does for one change, and the work of the node for it.
+func BenchmarkChange(b *testing.B) {
+	for _, n := range []int{200, 2000, 20000} {
+		db := doozertest.Start(b, doozertest.Options{}).Client()
+		writeSites(b, db, n)
+		for _, c := range []struct{ name, text string }{
+			{"find", `{{range find "/sites/*/host"}}{{.Value}}{{end}}`},
+			{"get", fmt.Sprintf(getAll, n)},
+		} {
+			b.Run(fmt.Sprint(c.name, "/", n), func(b *testing.B) {
+				for b.Loop() {
+					p, _ := execute(b, db, c.text)
+					if _, err := db.Set(b.Context(), "/sites/0/host", []byte("b")); err != nil {
+						b.Fatal(err)
+					}
+					if err := p.awaitChange(0); err != nil {
+						b.Fatal(err)
+					}
+				}
+			})
+		}
+	}
+}
