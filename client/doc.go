@@ -10,6 +10,8 @@
 //		...
 //	}
 //
+//	settings, err := client.Follow(ctx, c, "/app/*") // a copy in memory that stays up to date
+//
 // The store is a tree of small files. Each change to the store has a number, its
 // rev. All changes of a transaction share one rev. The rev of a file is the rev of
 // its last change. The store keeps a history of recent changes. Programs can read

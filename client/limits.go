@@ -32,6 +32,8 @@ const (
 	idleConnTimeout = 5 * time.Second
 	// listPage is the page size of List and Walk, in entries.
 	listPage = 1000
+	// followPause is the time after which Follow reads again after a gap or a transient error.
+	followPause = 250 * time.Millisecond
 
 	// While a node sends a backup, the client pings it after backupPing without
 	// data, and closes the connection if there is no reply within backupSilence.

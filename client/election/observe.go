@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/internal/leader"
 	"github.com/doozer-store/doozer/client/internal/recipe"
+	"github.com/doozer-store/doozer/client/internal/leader"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 )
@@ -52,17 +52,18 @@ func followLeader(ctx context.Context, st session.Store, name string, yield func
 		return err
 	}
 	var last *Leader
-	report := func(v recipe.View) bool {
+	for v, err := range client.Views(ctx, st, path) {
+		if err != nil {
+			return err
+		}
 		now := leaderOf(v.Files[path])
 		same := last != nil && *last == now
 		last = &now
-		return same || yield(now, nil)
-	}
-	for {
-		if err := recipe.Follow(ctx, st, path, report); !errors.Is(err, client.ErrTooLate) {
-			return err
+		if !same && !yield(now, nil) {
+			break
 		}
 	}
+	return nil
 }
 
 // leaderOf decodes the file that names the leader. It returns no leader if the file

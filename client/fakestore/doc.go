@@ -20,6 +20,9 @@
 // There are two differences. A Store starts empty, at rev 0, without the files
 // below /ctl. And a call returns at once unless the test delays it.
 //
+// A Store has no nodes and no access rules, and a Client has no Watcher. To test code
+// that needs them or a *client.Client, as package ring does, use package doozertest.
+//
 // # Faults
 //
 // Each Client has its own faults. Cut makes its calls wait until they time out.

@@ -31,6 +31,7 @@ type api interface {
 	Await(ctx context.Context, a client.Await) (client.Awaited, error)
 	Wait(ctx context.Context, glob string, from int64) (client.Event, error)
 	Watch(ctx context.Context, glob string, opts ...client.WatchOption) iter.Seq2[client.Event, error]
+	WatchSteps(ctx context.Context, glob string, opts ...client.WatchOption) iter.Seq2[client.Step, error]
 }
 
 var (

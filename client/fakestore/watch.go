@@ -31,6 +31,20 @@ func (c *Client) Watch(ctx context.Context, glob string, opts ...client.WatchOpt
 	}
 }
 
+// WatchSteps is like Watch, but yields the events of each rev together. A snapshot or
+// a resync is one step, even if it has no events.
+func (c *Client) WatchSteps(ctx context.Context, glob string, opts ...client.WatchOption) iter.Seq2[client.Step, error] {
+	return func(yield func(client.Step, error) bool) {
+		w := newWatch(c, glob, client.WatchConfigOf(opts...))
+		for {
+			step, err := w.step(ctx)
+			if !yield(step, errorOf("watch", glob, err)) || err != nil {
+				return
+			}
+		}
+	}
+}
+
 // Wait returns the first change with a rev of at least from to a file that matches
 // glob. If from is 0, it returns the next change.
 func (c *Client) Wait(ctx context.Context, glob string, from int64) (client.Event, error) {
@@ -58,6 +72,8 @@ type watch struct {
 	pos   int64
 	epoch uint64
 	queue []client.Event
+	// whole is set if queue is a snapshot or a resync, which may be empty.
+	whole bool
 	// known contains the revs of the consumer's files. It is nil without Snapshot.
 	known map[string]int64
 	// lost is the last rev before the changes that a resync replaces, or -1 without
@@ -79,14 +95,49 @@ func newWatch(c *Client, glob string, cfg client.WatchConfig) *watch {
 
 // next returns the next event.
 func (w *watch) next(ctx context.Context) (client.Event, error) {
-	for w.err == nil && len(w.queue) == 0 {
+	for len(w.queue) == 0 {
+		if err := w.await(ctx); err != nil {
+			return client.Event{}, err
+		}
+	}
+	return w.pop(), nil
+}
+
+// step returns the next step.
+func (w *watch) step(ctx context.Context) (step client.Step, err error) {
+	if len(w.queue) == 0 {
+		if err := w.await(ctx); err != nil {
+			return step, err
+		}
+	}
+	step.Rev = w.pos
+	if !w.whole {
+		step.Rev = w.queue[0].Rev
+	}
+	for len(w.queue) > 0 && (w.whole || w.queue[0].Rev == step.Rev) {
+		step.Events = append(step.Events, w.pop())
+	}
+	return step, nil
+}
+
+func (w *watch) pop() client.Event {
+	ev := w.queue[0]
+	w.queue = w.queue[1:]
+	w.c.s.count(func(n *Counts) { n.Wakes++ })
+	return ev
+}
+
+// await refills the empty queue. It remains empty only for a snapshot or a resync.
+func (w *watch) await(ctx context.Context) error {
+	w.whole = false
+	for w.err == nil && len(w.queue) == 0 && !w.whole {
 		if ctx.Err() != nil {
-			return client.Event{}, ctx.Err()
+			return ctx.Err()
 		}
 		w.reportCut()
 		cut, err := w.c.waitHealed(ctx)
 		if err != nil {
-			return client.Event{}, err
+			return err
 		}
 		w.live = w.live && !cut
 		if w.nextCut == nil && w.cfg.Interrupted != nil {
@@ -104,16 +155,10 @@ func (w *watch) next(ctx context.Context) (client.Event, error) {
 			continue
 		}
 		if err := w.sleep(ctx, wait); err != nil {
-			return client.Event{}, err
+			return err
 		}
 	}
-	if w.err != nil {
-		return client.Event{}, w.err
-	}
-	ev := w.queue[0]
-	w.queue = w.queue[1:]
-	w.c.s.count(func(n *Counts) { n.Wakes++ })
-	return ev, nil
+	return w.err
 }
 
 // reportCut calls the function of the option Interrupted if the client was cut off.
@@ -189,7 +234,7 @@ func (w *watch) fill() (*waiter, error) {
 	w.pos = max(w.pos, s.tree.Rev())
 	linkRevs(w.queue)
 	w.updateKnown()
-	if len(w.queue) > 0 {
+	if len(w.queue) > 0 || w.whole {
 		return nil, nil
 	}
 	return s.wait(w.glob), nil
@@ -220,6 +265,7 @@ func (w *watch) resync() error {
 	if err != nil {
 		return err
 	}
+	w.whole = true
 	there := make(map[string]bool)
 	for _, f := range files {
 		there[f.Path] = true

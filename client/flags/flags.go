@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/internal/saved"
@@ -239,7 +240,10 @@ func (f *Flags) follow(ctx context.Context, file *owned.File) error {
 	}
 	l := &link{file.Life(), span}
 	connected := false
-	use := func(v recipe.View) bool {
+	for v, err := range client.Views(ctx, f.st, Dir+"/*") {
+		if err != nil {
+			return err
+		}
 		texts := make(map[string]text, len(v.Files))
 		for _, file := range v.Files {
 			texts[file.Path[len(Dir)+1:]] = text{string(file.Value), file.Rev}
@@ -256,9 +260,8 @@ func (f *Flags) follow(ctx context.Context, file *owned.File) error {
 			wg.Go(func() { f.connect(ctx, l) })
 			wg.Go(func() { f.sendReports(ctx, file) })
 		}
-		return true
 	}
-	return recipe.Retry(ctx, func() error { return recipe.Follow(ctx, f.st, Dir+"/*", use) })
+	return nil
 }
 
 // connect keeps f.link up to date until ctx is done. l is the first link; each new

@@ -73,19 +73,24 @@ func main() {
 // settings are invalid, it passes the error to use. follow runs until ctx is done,
 // even if nodes of the store fail.
 func follow(ctx context.Context, c *client.Client, use func(s *Settings, rev int64, err error)) error {
-	for ev, err := range c.Watch(ctx, path, client.Snapshot()) {
+	f, err := client.Follow(ctx, c, path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	for {
+		view, err := f.Next(ctx)
 		if err != nil {
 			return err
 		}
 		s := defaults
-		if !ev.Del {
-			dec := json.NewDecoder(bytes.NewReader(ev.Value))
+		if file, ok := view.Files[path]; ok {
+			dec := json.NewDecoder(bytes.NewReader(file.Value))
 			dec.DisallowUnknownFields()
 			if err = dec.Decode(&s); err == nil {
 				err = s.check()
 			}
 		}
-		use(&s, ev.Rev, err)
+		use(&s, view.Rev, err)
 	}
-	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"iter"
 	"math/rand/v2"
 	"time"
 
@@ -25,11 +24,7 @@ const (
 )
 
 // Store is the part of session.Store that this package uses.
-type Store interface {
-	Walk(ctx context.Context, glob string, opts ...client.ReadOption) iter.Seq2[client.File, error]
-	Rev(ctx context.Context, opts ...client.ReadOption) (int64, error)
-	Watch(ctx context.Context, glob string, opts ...client.WatchOption) iter.Seq2[client.Event, error]
-}
+type Store = client.Source
 
 // List returns the files that match glob, in order of their paths.
 func List(ctx context.Context, st Store, glob string, opts ...client.ReadOption) (files []client.File, err error) {
@@ -85,10 +80,7 @@ func Retry(ctx context.Context, fn func() error) error {
 }
 
 // View is the state of some files at a rev.
-type View struct {
-	Rev   int64
-	Files map[string]client.File // by path
-}
+type View = client.View
 
 // Read returns the current view of the files that match glob. Its rev is at least that
 // of every write acknowledged before the call.
@@ -97,7 +89,7 @@ func Read(ctx context.Context, st Store, glob string) (View, error) {
 	if err != nil {
 		return View{}, err
 	}
-	v := View{rev, make(map[string]client.File)}
+	v := View{Rev: rev, Files: make(map[string]client.File)}
 	for f, err := range st.Walk(ctx, glob, client.AtRev(rev)) {
 		if err != nil {
 			return View{}, err
