@@ -45,6 +45,6 @@
 // # Costs
 //
 // Joining costs one write, in addition to the heartbeats of the session. Each
-// member and each Watch uses one watch, and reads one session file six times per
-// TTL. The oldest member reads the session files of all others.
+// Watch uses one watch, and reads one session file six times per TTL. So do the members
+// of one session together. The oldest member reads the session files of all others.
 package registry

@@ -305,3 +305,29 @@ func TestOnChange(t *testing.T) {
 		}
 	})
 }
+
+// The members of a session share one guard, which lasts until the last has left.
+func TestMembersShareGuard(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		p, other := sessiontest.Start(t, st), sessiontest.Start(t, st)
+		first := join(t, p, 0)
+		for port := 1; port < 10; port++ {
+			join(t, p, port)
+		}
+		simtime.Sleep(time.Second)
+		before := st.Count().Wakes
+		if err := first.Leave(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		simtime.Sleep(time.Second)
+		if wakes := st.Count().Wakes - before; wakes != 1 {
+			t.Errorf("%d watches have seen the change", wakes)
+		}
+		join(t, other, 10)
+		other.Client.Cut()
+		simtime.Sleep(3 * ttl)
+		if n := len(st.Files(Dir + "/web/*")); n != 9 {
+			t.Errorf("%d instances remain, want 9", n)
+		}
+	})
+}

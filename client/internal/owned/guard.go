@@ -3,7 +3,6 @@ package owned
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"iter"
 	"maps"
 	"slices"
@@ -21,6 +20,9 @@ import (
 // guards treat them like the files of a crashed program.
 const closeGrace = 100 * time.Millisecond
 
+// updatePause is the least time between two updates of Guard.Run, which each examine all files.
+const updatePause = 100 * time.Millisecond
+
 // Guard deletes the files of crashed programs. Every program that uses a directory
 // has a Guard. Only files whose sessions may still exist matter here: the owner of
 // the oldest file watches the sessions of all other files, and the other owners
@@ -33,11 +35,24 @@ type Guard struct {
 	wg   sync.WaitGroup
 
 	mu      sync.Mutex // guards the following fields
-	files   []client.File
-	dead    map[string]bool               // sessions that no longer exist, by file version
-	watched map[string]context.CancelFunc // by file version
+	files   []guarded
+	oldest  string           // the first session in files that is not known to be dead
+	dead    map[version]bool // the file's session no longer exists
+	watched map[version]context.CancelFunc
 	// represented has the time until which the Guard acts for each session.
 	represented map[string]time.Time
+}
+
+// version distinguishes a file from a copy of it that is restored from a backup.
+type version struct {
+	path string
+	rev  int64
+}
+
+// guarded is a file, with its session. That is "" if the file was created by hand.
+type guarded struct {
+	version
+	owner string
 }
 
 // NewGuard returns a Guard. self returns the current session of this program, or ""
@@ -47,7 +62,7 @@ type Guard struct {
 func NewGuard(st session.Store, self func() string, hold func(ctx context.Context, files func() int) error) *Guard {
 	return &Guard{
 		st: st, self: self, hold: hold,
-		dead: make(map[string]bool), watched: make(map[string]context.CancelFunc), represented: make(map[string]time.Time),
+		dead: make(map[version]bool), watched: make(map[version]context.CancelFunc), represented: make(map[string]time.Time),
 	}
 }
 
@@ -55,7 +70,19 @@ func NewGuard(st session.Store, self func() string, hold func(ctx context.Contex
 func (g *Guard) Update(files []client.File) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.files = files
+	old := g.files
+	g.files = make([]guarded, len(files))
+	for i, f := range files {
+		v := version{f.Path, f.Rev}
+		for len(old) > 0 && compareVersions(old[0].version, v) < 0 {
+			old = old[1:]
+		}
+		if len(old) > 0 && old[0].version == v {
+			g.files[i] = old[0] // OwnerOf is slow
+		} else {
+			g.files[i] = guarded{v, livestate.OwnerOf(f.Path, f.Value)}
+		}
+	}
 	maps.DeleteFunc(g.represented, func(_ string, until time.Time) bool { return time.Now().After(until) })
 	g.updateWatches()
 }
@@ -64,9 +91,23 @@ func (g *Guard) Update(files []client.File) {
 // the watch. Then it closes g.
 func (g *Guard) Run(ctx context.Context, dir string) {
 	defer g.Close()
-	for files, err := range Follow(ctx, g.st, dir+"/*") {
-		if err == nil {
-			g.Update(files)
+	var f *client.Follower
+	err := recipe.Retry(ctx, func() (err error) {
+		f, err = client.Follow(ctx, g.st, dir+"/*")
+		return err
+	})
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	for {
+		v, err := f.Next(ctx)
+		if err != nil {
+			return
+		}
+		g.Update(byRev(v))
+		if sleep.For(ctx, updatePause) != nil {
+			return
 		}
 	}
 }
@@ -78,7 +119,7 @@ func (g *Guard) Represent(id string, d time.Duration) {
 	defer g.mu.Unlock()
 	_, known := g.represented[id]
 	g.represented[id] = time.Now().Add(d)
-	if !known {
+	if !known && id == g.oldest {
 		g.updateWatches()
 	}
 }
@@ -93,57 +134,59 @@ func (g *Guard) Represents(id string) bool {
 // updateWatches starts and stops goroutines to watch the right files. The caller
 // holds g.mu.
 func (g *Guard) updateWatches() {
-	want := make(map[string]bool)
+	want := make(map[version]bool)
 	self := g.self()
-	oldest := ""
+	g.oldest = ""
+	watchesAll := false
 	for _, f := range g.files {
-		id := livestate.OwnerOf(f.Path, f.Value)
 		switch {
-		case id == "": // created by hand
-		case g.dead[versionOf(f)]:
-			want[versionOf(f)] = true
-		case oldest == "":
-			oldest = id
-			want[versionOf(f)] = id != self
-		case oldest == self || !g.represented[oldest].IsZero():
-			want[versionOf(f)] = id != self
+		case f.owner == "":
+		case g.dead[f.version]:
+			want[f.version] = true
+		case g.oldest == "":
+			g.oldest = f.owner
+			watchesAll = f.owner == self || !g.represented[f.owner].IsZero()
+			want[f.version] = f.owner != self
+		case watchesAll && f.owner != self:
+			want[f.version] = true
 		}
 	}
-	for version, cancel := range g.watched {
-		if !want[version] {
+	for v, cancel := range g.watched {
+		if !want[v] {
 			cancel()
-			delete(g.watched, version)
-			delete(g.dead, version)
+			delete(g.watched, v)
+			delete(g.dead, v)
 		}
 	}
-	for _, f := range g.files {
-		if version := versionOf(f); want[version] && g.watched[version] == nil {
+	for v, wanted := range want {
+		if wanted && g.watched[v] == nil {
 			ctx, cancel := context.WithCancel(context.Background())
-			g.watched[version] = cancel
-			g.wg.Go(func() { g.watch(ctx, f) })
+			g.watched[v] = cancel
+			g.wg.Go(func() { g.watch(ctx, v) })
 		}
 	}
 }
 
 // watch waits until a file's session no longer exists and then deletes the file.
-func (g *Guard) watch(ctx context.Context, f client.File) {
-	if session.AwaitDeath(ctx, g.st, SessionOf(f.Path)) != nil {
+func (g *Guard) watch(ctx context.Context, f version) {
+	if session.AwaitDeath(ctx, g.st, SessionOf(f.path)) != nil {
 		return
 	}
 	g.mu.Lock()
 	if ctx.Err() == nil {
-		g.dead[versionOf(f)] = true
+		g.dead[f] = true
 		g.updateWatches() // another file is now the oldest with a live session
 	}
 	g.mu.Unlock()
 	if sleep.For(ctx, closeGrace) != nil || g.hold != nil && g.hold(ctx, g.count) != nil {
 		return
 	}
-	_, _ = removeDead(ctx, g.st, f.Path)
+	_, _ = removeDead(ctx, g.st, f.path)
 }
 
-// versionOf distinguishes a file from a copy of it that is restored from a backup.
-func versionOf(f client.File) string { return fmt.Sprint(f.Path, "@", f.Rev) }
+func compareVersions(a, b version) int {
+	return cmp.Or(cmp.Compare(a.rev, b.rev), cmp.Compare(a.path, b.path))
+}
 
 func (g *Guard) count() int {
 	g.mu.Lock()
@@ -210,10 +253,17 @@ func (b *Brake) reserve(now time.Time, instances int) time.Duration {
 // element.
 func Follow(ctx context.Context, st session.Store, glob string) iter.Seq2[[]client.File, error] {
 	return func(yield func([]client.File, error) bool) {
-		byRev := func(a, b client.File) int { return cmp.Compare(a.Rev, b.Rev) }
-		use := func(v recipe.View) bool { return yield(slices.SortedFunc(maps.Values(v.Files), byRev), nil) }
-		if err := recipe.Retry(ctx, func() error { return recipe.Follow(ctx, st, glob, use) }); err != nil {
-			yield(nil, err)
+		for v, err := range client.Views(ctx, st, glob) {
+			if !yield(byRev(v), err) {
+				return
+			}
 		}
 	}
+}
+
+// byRev returns the files of v in order of their revs.
+func byRev(v client.View) []client.File {
+	return slices.SortedFunc(maps.Values(v.Files), func(a, b client.File) int {
+		return compareVersions(version{a.Path, a.Rev}, version{b.Path, b.Rev})
+	})
 }
