@@ -232,7 +232,8 @@ func Exists(path string) Cond { return Unchanged(path, math.MaxInt64) }
 
 // Unchanged requires that the file exists and has not changed since rev. With the
 // file's own rev, it is a compare-and-set. With the rev of a consistent read of
-// several files, it requires that this file has not changed since that read.
+// several files, it requires that this file has not changed since that read. It
+// fails if the store has not reached rev.
 func Unchanged(path string, rev int64) Cond {
 	return Cond{Path: path, Kind: CondUnchanged, Rev: rev}
 }

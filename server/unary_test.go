@@ -160,6 +160,11 @@ func TestExactlyOnce(t *testing.T) {
 	if err != nil || again.Rev != first.Rev {
 		t.Fatalf("the retry returned %v, %v; the write returned %v", again, err, first)
 	}
+	// An older node may have accepted this condition.
+	req.If = &doozerpb.If{Kind: doozerpb.If_UNCHANGED, Rev: 1000}
+	if again, err = n.client.Set(ctx, req); err != nil || again.Rev != first.Rev {
+		t.Fatalf("the retry with a future rev returned %v, %v; the write returned %v", again, err, first)
+	}
 }
 
 func TestRevSelfNop(t *testing.T) {

@@ -37,6 +37,9 @@ func (s *Store) Prepare(c *Command) *Error {
 		return err
 	}
 	for i, cond := range c.Conds {
+		if cond.ahead(s.rev) {
+			c.Conds[i].Rev = 0 // the rev is from another store, and no file has this one
+		}
 		if cond.Kind != DirUnchanged {
 			continue
 		}

@@ -39,7 +39,11 @@ func (c *Client) Await(ctx context.Context, a client.Await) (client.Awaited, err
 		if err = c.s.waitRev(ctx, a.Before); err != nil {
 			return err
 		}
+		refusal := c.s.tree.Prepare(&store.Command{Kind: store.Write, Conds: w.conds})
 		c.s.mu.Unlock()
+		if refusal != nil {
+			return refusal
+		}
 		out, wait, err = w.evaluate()
 		return err
 	})

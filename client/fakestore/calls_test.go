@@ -27,6 +27,7 @@ var calls = []struct {
 		p.set("/x/c/d", "4", client.IfMissing())
 		p.set("/x/c/d", "5", client.IfRev(p.at(4)))
 		p.set("/x/c/d", "6", client.IfRev(p.at(4)))
+		p.set("/x/c/d", "future", client.IfRev(1<<60))
 		p.set("/x/c/d", "7", client.IfRev(math.MaxInt64))
 		p.set("/x/none", "", client.IfRev(math.MaxInt64))
 		p.set("/x/c", "", client.IfMissing())

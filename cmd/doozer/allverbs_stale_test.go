@@ -214,7 +214,7 @@ func followRestore(s scene) {
 	s.Start(s.T, "archive", dir)
 	outputs := map[string]*output.Buffer{}
 	for _, line := range []string{
-		"dump --follow /app/**", "dump --follow /app", "watch --snapshot /app/**", "watch --snapshot /app", "watch /app/a",
+		"dump --follow /app/**", "dump --follow /app", "watch --snapshot /app/**", "watch --snapshot /app", "watch --snapshot /app/a",
 		"registry ls --watch web",
 	} {
 		out := &output.Buffer{}
@@ -224,8 +224,12 @@ func followRestore(s scene) {
 			return nil
 		})
 	}
+	plain := s.Start(s.T, "watch", "/app")
 	s.eventually("render has begun", func() bool { return rendered() == "lost h:1" })
 	s.restore(file)
+	if status := <-plain.Status; status != cli.StatusError || !strings.HasSuffix(plain.Stderr.String(), " --snapshot\n") {
+		s.Errorf("a watch without a snapshot: status %d, %s", status, plain.Stderr)
+	}
 	s.eventually("render follows", func() bool { return rendered() == "old h:1" })
 	for line, out := range outputs {
 		s.eventually(line+" follows", func() bool {

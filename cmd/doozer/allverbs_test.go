@@ -145,7 +145,7 @@ func TestRealVerbs(t *testing.T) {
 		{Line: "check"}, {Line: "nop -o json"},
 		{Line: "key", Status: 2, Stderr: `doozer: key: .* is not a key file: name one .*\n`},
 		{Line: "whoami", Stdout: `node: +1\nname: +a\n.*`}, {Line: "self -o json", Stdout: `\{"node":1,"name":"a",.*\}\n`},
-		{Line: "txn", Stdin: "if /a rev 1000\nset /d x\ndel /c\n", Stdout: rev, Stderr: `doozer: txn: rev 1000 did not exist yet, .* /a exists\n`},
+		{Line: "txn", Stdin: "if /a exists\nset /d x\ndel /c\n", Stdout: rev},
 		{Line: "txn --json -o json", Stdin: `{"do":[{"del":"/d"}]}`, Stdout: revJSON},
 		{Line: "txn", Stdin: "if /a missing\nset /d x\n", Status: 1}, {Line: "txn", Stdin: "del /d\n", Status: 3}, {Line: "txn", Stdin: "x", Status: 64},
 		{Line: "wait /a --from 1", Stdout: `/a \d+ set 1\nx\n`}, {Line: "wait /a --from 1 -o json", Stdout: `\{"path":"/a",.*\}\n`},

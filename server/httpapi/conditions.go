@@ -11,6 +11,7 @@ import (
 	"time"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/store"
 )
 
 // preconditions are the conditional headers of a request (RFC 9110, section 13).
@@ -103,8 +104,7 @@ func (h *Handler) condition(r *request, p preconditions) (*doozerpb.If, error) {
 			return unchanged(math.MaxInt64), nil
 		}
 		if len(p.match.revs) == 1 {
-			c := unchanged(min(p.match.revs[0], math.MaxInt64-1)) // the maximum stands for *
-			return c, h.checkRevs(r, &doozerpb.Condition{Path: r.path, If: c})
+			return unchangedSince(p.match.revs[0]), nil
 		}
 	}
 	return h.conditionFromFile(r, p)
@@ -138,42 +138,13 @@ func (h *Handler) conditionFromFile(r *request, p preconditions) (*doozerpb.If, 
 
 func unchanged(rev int64) *doozerpb.If { return &doozerpb.If{Kind: doozerpb.If_UNCHANGED, Rev: rev} }
 
-// checkRevs returns an error if a condition contains a rev that the store has not
-// reached. The client must have read such a rev from another store, so the
-// condition refers to a file of that other store. The store itself would accept the
-// condition, because the file has a lower rev. A condition that only requires a
-// file to exist has the rev math.MaxInt64, and is not checked.
-//
-// A lagging node may not have applied a rev yet that another node has just
-// returned. checkRevs therefore asks a majority before it rejects a rev.
-func (h *Handler) checkRevs(r *request, conditions ...*doozerpb.Condition) error {
-	var known int64 // a rev that the store has reached
-	for i, c := range conditions {
-		rev := c.If.GetRev()
-		if rev == math.MaxInt64 || rev <= known || c.If.Kind == doozerpb.If_DIR_UNCHANGED { // the store checks the last
-			continue
-		}
-		self, err := h.cfg.Node.Self(r.ctx, &doozerpb.SelfRequest{})
-		if err != nil {
-			return err
-		}
-		known = self.Header.GetRev()
-		if rev <= known {
-			continue
-		}
-		m, err := h.cfg.Node.Stat(r.ctx, &doozerpb.StatRequest{Path: c.Path})
-		if err != nil && !problemOf(err).is(doozerpb.Code_NOENT) {
-			return err
-		}
-		known = m.GetHeader().GetRev()
-		if err == nil && rev <= known {
-			continue
-		}
-		p := conditionFailed(c.Path, m.GetFile().GetRev())
-		p.index = uint32(i)
-		return p
+// unchangedSince returns the condition for a rev that a client has sent. The highest revs are in
+// the future too, but to a node they would mean any rev.
+func unchangedSince(rev int64) *doozerpb.If {
+	if rev >= store.AnyRev {
+		return unchanged(0)
 	}
-	return nil
+	return unchanged(rev)
 }
 
 func etag(rev int64) string { return `"` + strconv.FormatInt(rev, 10) + `"` }

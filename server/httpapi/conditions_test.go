@@ -62,6 +62,7 @@ func TestConditions(t *testing.T) {
 		{once, `If-Match: W/"7"`, 200, at7},
 		{once, `If-Match: 7`, 200, at7},
 		{once, `If-Match: "8"`, 412, "kind:UNCHANGED rev:8"},
+		{once, `If-Match: "4611686018427387904"`, 412, never},
 		{once, `If-Match: *`, 200, exists},
 		{once, `If-Match: "5", "a,b",, "7"`, 200, at7},
 		{once, "If-Match: \"5\"\nIf-Match: \"7\"", 200, at7},

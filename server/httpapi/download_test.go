@@ -55,7 +55,7 @@ func TestSlowReadersLeaveRequestsToOthers(t *testing.T) {
 }
 
 func TestWhatCountsAsDownload(t *testing.T) {
-	f := &fakeNode{rev: 1, latest: 1}
+	f := &fakeNode{rev: 1}
 	h := newFake(f)
 	h.cfg.Node = sizedNode{f, 4 * maxGap}
 	h.downloads.add("", maxDownloads)

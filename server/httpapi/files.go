@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"encoding/json"
+	"math"
 	"net/http"
 	"strconv"
 	"strings"
@@ -197,21 +198,20 @@ func (h *Handler) txn(w http.ResponseWriter, r *request) error {
 	req := &doozerpb.TxnRequest{Message: t.Message, Id: id}
 	for _, c := range t.If {
 		is := &doozerpb.If{Kind: doozerpb.If_UNCHANGED, Rev: c.Rev}
-		if c.Missing {
-			is = &doozerpb.If{Kind: doozerpb.If_MISSING}
-		}
-		if c.Dir {
+		switch {
+		case c.Dir:
 			is.Kind = doozerpb.If_DIR_UNCHANGED
+		case c.Missing:
+			is = &doozerpb.If{Kind: doozerpb.If_MISSING}
+		case c.Rev != math.MaxInt64: // which stands for "exists"
+			is = unchangedSince(c.Rev)
 		}
 		req.Conditions = append(req.Conditions, &doozerpb.Condition{Path: c.Path, If: is})
 	}
 	for _, o := range t.Do {
 		req.Ops = append(req.Ops, &doozerpb.Op{Path: o.Path, Value: o.Value, Del: o.Del})
 	}
-	var m *doozerpb.TxnResponse
-	if err = h.checkRevs(r, req.Conditions...); err == nil {
-		m, err = h.cfg.Node.Txn(r.ctx, req)
-	}
+	m, err := h.cfg.Node.Txn(r.ctx, req)
 	if err != nil {
 		p := problemOf(err)
 		if p.Path != "" {

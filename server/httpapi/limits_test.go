@@ -28,7 +28,7 @@ type fakeNode struct {
 	list func(send func(*doozerpb.ListResponse) error) error
 	err  error // returned by each watch
 
-	rev, latest int64 // revs that the node and a majority have reached
+	rev int64
 }
 
 func (f *fakeNode) Self(context.Context, *doozerpb.SelfRequest) (*doozerpb.SelfResponse, error) {
@@ -49,7 +49,7 @@ func (f *fakeNode) Identity(context.Context) string {
 }
 
 func (f *fakeNode) Stat(_ context.Context, req *doozerpb.StatRequest) (*doozerpb.StatResponse, error) {
-	return &doozerpb.StatResponse{Header: &doozerpb.Header{Rev: f.latest}, File: &doozerpb.File{Path: req.Path, Rev: 3}}, nil
+	return &doozerpb.StatResponse{Header: &doozerpb.Header{Rev: f.rev}, File: &doozerpb.File{Path: req.Path, Rev: 3}}, nil
 }
 
 func (f *fakeNode) Watch(context.Context, *doozerpb.WatchRequest, func(*doozerpb.WatchResponse) error) error {
@@ -295,19 +295,6 @@ func TestSlowAnswers(t *testing.T) {
 		h.ServeHTTP(w, r)
 		if len(w.read) != 1 || !w.read[0].IsZero() {
 			t.Errorf("%s: %d, with deadlines %v", r.Method, w.Code, w.read)
-		}
-	}
-}
-
-// TestTagOfLaggingNode checks that a lagging node accepts an ETag whose rev only
-// other nodes have reached.
-func TestTagOfLaggingNode(t *testing.T) {
-	h := newFake(&fakeNode{rev: 5, latest: 8, set: func(*doozerpb.SetRequest) error { return nil }})
-	for tag, want := range map[string]int{`"5"`: 200, `"8"`: 200, `"9"`: 412, "*": 200} {
-		r := httptest.NewRequest("PUT", "/v1/files/a", strings.NewReader("x"))
-		r.Header.Set("If-Match", tag)
-		if w := ask(h, r); w.Code != want {
-			t.Errorf("If-Match: %s: %d, %s", tag, w.Code, w.Body)
 		}
 	}
 }

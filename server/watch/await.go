@@ -52,6 +52,9 @@ func (h *Hub) Await(ctx context.Context, who access.Caller, req *doozerpb.AwaitR
 	if e := h.WaitRev(ctx, who, a.before); e != nil {
 		return nil, e
 	}
+	if e := a.prepare(ctx); e != nil {
+		return nil, e
+	}
 	a.share = h.Shares.Of(h.Machine.Permit(who))
 	defer a.close()
 	if a.atMost > 0 && req.WaitMs > 0 {
@@ -127,6 +130,19 @@ func (a *awaiter) parse() *doozerpb.Error {
 	}
 	a.conds = cmd.Conds
 	return wire.ErrorOf(cmd.Validate(store.Options{MaxValue: a.h.Limits.MaxValue, MaxCommand: a.h.Limits.MaxCommand}))
+}
+
+// prepare makes a condition fail if its rev is in the future. Only a majority can tell that
+// from a rev that this node has yet to apply.
+func (a *awaiter) prepare(ctx context.Context) *doozerpb.Error {
+	cmd := store.Command{Kind: store.Write, Conds: a.conds}
+	if !cmd.Ahead(a.h.Machine.Rev()) {
+		return nil
+	}
+	if e := a.h.ReadIndex(ctx); e != nil {
+		return e
+	}
+	return wire.ErrorOf(a.h.Machine.Prepare(&cmd))
 }
 
 // scan reads the state, and starts the countdown for the files that are too many.

@@ -59,7 +59,7 @@ $ doozer set /new/a x --if-rev 1
 ~ doozer add /new/c x
 $ doozer add /new/c x
 ~ doozer touch /new/c
-~ printf 'if /new/b rev 999999\nset /new/d x y\ndel /new/c\n' | doozer txn
+~ printf 'if /new/b exists\nset /new/d x y\ndel /new/c\n' | doozer txn
 $ printf 'if /new/b missing\nset /new/d z\n' | doozer txn
 $ printf 'del /new/nothing\n' | doozer txn
 $ printf 'dele /new/d\n' | doozer txn
@@ -119,6 +119,9 @@ func recordCommands(t *testing.T, dir string, c *cluster.Cluster, old programs) 
 	}
 }
 
+// upgradeSteps changes the recorded commands as docs/upgrading.md tells users to.
+var upgradeSteps = strings.NewReplacer("if /new/b rev 999999", "if /new/b exists")
+
 // replay runs a release's commands and compares what scripts depend on: the exit
 // status and the standard output, where JSON objects may have additional fields.
 func replay(t *testing.T, release string, c *cluster.Cluster, now programs) {
@@ -143,7 +146,7 @@ func replay(t *testing.T, release string, c *cluster.Cluster, now programs) {
 			}
 			want = append(want, said)
 		case '=':
-			got := play(t, c.URI(), now, line[2:])
+			got := play(t, c.URI(), now, upgradeSteps.Replace(line[2:]))
 			if fmt.Sprint(got.status) != rest {
 				t.Errorf("%s: exit status %[3]d, was %[2]s", line, rest, got.status)
 			}

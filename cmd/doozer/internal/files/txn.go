@@ -79,11 +79,6 @@ With --json the input is a single object:
 				if err != nil {
 					return explainTxn(t, err)
 				}
-				for _, cond := range t.If {
-					if cond != client.Exists(cond.Path) {
-						c.warnAhead(cond.Path, cli.RevFlag(cond.Rev), rev)
-					}
-				}
 				for _, op := range t.Do {
 					if !op.Del && len(op.Value) == 0 {
 						c.warnEmptied(ctx, db, op.Path, rev)
@@ -167,12 +162,16 @@ func (e dirChangedError) Error() string {
 
 func (e dirChangedError) Is(target error) bool { return target == client.ErrRevMismatch }
 
-// explainTxn returns err, the result of t. If a condition on a directory failed, the error
-// names the directory and the rev.
+// explainTxn returns err, the result of t. If a condition on a directory failed, or one with a rev
+// in the future, the error names the path and the rev.
 func explainTxn(t client.Txn, err error) error {
 	m, ok := errors.AsType[*client.RevMismatchError](err)
-	if ok && m.Index < len(t.If) && t.If[m.Index].Kind == client.CondDirUnchanged {
-		return dirChangedError{t.If[m.Index]}
+	if !ok || m.Index >= len(t.If) {
+		return err
 	}
-	return err
+	cond := t.If[m.Index]
+	if cond.Kind == client.CondDirUnchanged {
+		return dirChangedError{cond}
+	}
+	return explainAhead(err, cond.Rev, "use the condition 'exists'")
 }
