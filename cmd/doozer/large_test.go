@@ -103,7 +103,7 @@ func TestBeyondOneTransaction(t *testing.T) {
 		wantChanges(t, n, clitest.Step{Line: "mv /a /b", Stderr: undoOfAll}, 18, 9)
 		// These exceed the limit only together with their author.
 		line := "load - -m " + strings.Repeat("m", 4096)
-		wantChanges(t, n, clitest.Step{Line: line, Stdin: dumpOf("/c", 2148, "x"), Stderr: undoOfAll}, 2148, 17)
+		wantChanges(t, n, clitest.Step{Line: line, Stdin: dumpOf("/c", 2148, "x"), Stderr: undoOfAll}, 2148, 9)
 		local := t.TempDir()
 		for i := range 2300 {
 			saveAs(t, fmt.Sprint(local, "/", i), "x")
@@ -111,6 +111,7 @@ func TestBeyondOneTransaction(t *testing.T) {
 		line = "apply --yes " + local + " /d -m " + strings.Repeat("m", 4096)
 		wantChanges(t, n, clitest.Step{Line: line, Stderr: undoOfAll}, 2300, 10)
 		last := currentRev(t, n.DB)
+		wantChanges(t, n, clitest.Step{Line: "cp -r /d /e -m " + strings.Repeat("m", 4096), Stderr: undoOfAll}, 2300, 10)
 		wantChanges(t, n, clitest.Step{Line: fmt.Sprintf("undo %d-%d", last-9, last), Stderr: undone}, 2300, 1)
 	})
 }

@@ -93,16 +93,21 @@ var errEnded = cli.Exit(cli.StatusError, errors.New("dump has stopped: start bot
 
 // stepReader reads the output of dump --follow. It must begin with a startJSON.
 type stepReader struct {
-	list  *entries
-	in    io.Closer // interrupts a pending read of list
-	under string
+	list   *entries
+	in     io.Closer // interrupts a pending read of list
+	under  string
+	memory budget // for one step
 }
 
 // next returns the next step. It discards an incomplete step, and returns errEnded at
 // the end of the input.
 func (r *stepReader) next() (*step, error) {
 	s := &step{changes: tree.Changes{}}
+	r.memory.used = 0
 	for {
+		if err := r.memory.check("the files of the source", "follow fewer of them"); err != nil {
+			return nil, cli.Exit(cli.StatusError, err)
+		}
 		o, err := r.list.read()
 		if err == io.EOF || errors.Is(err, errTruncated) {
 			return nil, errEnded
@@ -141,6 +146,7 @@ func (r *stepReader) add(s *step, op client.Op) error {
 	}
 	if op.Del || livestate.KindOf(op.Path, op.Value) == livestate.None {
 		s.changes[op.Path] = op
+		r.memory.take(op.Path, op.Value)
 	}
 	return nil
 }

@@ -76,27 +76,42 @@ func Fits(t client.Txn, limit int) bool {
 
 // run makes the changes in one transaction if possible, and otherwise in batches.
 func (add changes) run(ctx context.Context, db *client.Client, message string) (Done, error) {
-	done, err := add.atOnce(ctx, db, message)
+	limit, err := db.MaxTxnBytes(ctx)
+	if err != nil {
+		return Done{}, err
+	}
+	var done Done
+	if limit == 0 {
+		done, err = add.inOneBatch(ctx, db, message)
+	} else {
+		done, err = add.atOnce(ctx, db, message, limit)
+	}
 	if errors.Is(err, ErrNeedsBatches) {
 		return add.inBatches(ctx, db, message)
 	}
 	return done, err
 }
 
-// atOnce makes the changes in one transaction, or returns ErrNeedsBatches.
-func (add changes) atOnce(ctx context.Context, db *client.Client, message string) (Done, error) {
-	limit, err := db.MaxTxnBytes(ctx)
-	if err != nil {
+// inOneBatch makes the changes in a transaction that every level accepts, or returns
+// ErrNeedsBatches.
+func (add changes) inOneBatch(ctx context.Context, db *client.Client, message string) (Done, error) {
+	b := &batch{txn: client.Txn{Message: message}}
+	b.send = func(context.Context, client.Txn) (int64, error) { return 0, ErrNeedsBatches }
+	if err := add(ctx, b); err != nil {
 		return Done{}, err
 	}
-	if limit == 0 {
-		return Done{}, ErrNeedsBatches
-	}
+	b.send = func(ctx context.Context, t client.Txn) (int64, error) { return db.Txn(ctx, t) }
+	err := b.flush(ctx)
+	return b.done, err
+}
+
+// atOnce makes the changes in one transaction of up to limit bytes, or returns ErrNeedsBatches.
+func (add changes) atOnce(ctx context.Context, db *client.Client, message string, limit int) (Done, error) {
 	b := &batch{txn: client.Txn{Message: message}, limit: limit}
 	b.send = func(ctx context.Context, t client.Txn) (int64, error) {
 		rev, err := b.guard.Send(ctx, db, t, limit)
 		switch {
-		case len(t.Do) <= maxChanges && b.bytes <= maxBytes: // a batch would be the same
+		case len(t.Do) <= maxChanges && b.bytes <= maxBytes: // a small change needs no other explanation
 			return rev, err
 		case errors.Is(err, client.ErrTooLarge):
 			// The author may have made it too large. If a value or a directory is
@@ -105,6 +120,6 @@ func (add changes) atOnce(ctx context.Context, db *client.Client, message string
 		}
 		return rev, AsProblem(err)
 	}
-	err = add.fill(ctx, b)
+	err := add.fill(ctx, b)
 	return b.done, err
 }

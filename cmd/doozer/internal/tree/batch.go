@@ -86,51 +86,33 @@ func finishTxn(ctx context.Context, db *client.Client, t client.Txn) (int64, err
 // call, unless other clients change the files.
 type changes func(ctx context.Context, b *batch) error
 
-// inBatches makes the changes. If they need several batches, it first checks all of them.
+// inBatches checks all changes, and then makes them in batches.
 func (add changes) inBatches(ctx context.Context, db *client.Client, message string) (Done, error) {
-	c := newChecker(db)
-	var first client.Txn // it is checked when the second one follows
-	count := 0
-	b := &batch{txn: client.Txn{Message: message}, sizes: c.sizes}
-	b.send = func(ctx context.Context, t client.Txn) (int64, error) {
-		count++
-		switch count {
-		case 1:
-			first = t
-			return 0, nil
-		case 2:
-			if err := c.check(ctx, first); err != nil {
-				return 0, err
-			}
-		}
-		return 0, c.check(ctx, t)
-	}
-	if err := add.fill(ctx, b); err != nil || count == 0 {
+	if err := add.check(ctx, db, message); err != nil {
 		return Done{}, err
 	}
-	if count == 1 {
-		rev, err := db.Txn(ctx, first)
-		if err != nil {
-			return Done{}, err
-		}
-		return Done{Files: b.done.Files, Revs: Revs{rev}}, nil
-	}
-	if err := c.checkRoom(); err != nil {
-		return Done{}, err
-	}
-	b = newBatch(db, message)
-	err := add.fill(ctx, b)
-	return b.done, err
+	return add.sendBatches(ctx, db, newBatch(db, message))
 }
 
 // check returns an error if the store would reject one of the changes.
 func (add changes) check(ctx context.Context, db *client.Client, message string) error {
 	c := newChecker(db)
 	send := func(ctx context.Context, t client.Txn) (int64, error) { return 0, c.check(ctx, t) }
-	if err := add.fill(ctx, &batch{send: send, txn: client.Txn{Message: message}, sizes: c.sizes}); err != nil {
+	if _, err := add.sendBatches(ctx, db, &batch{send: send, txn: client.Txn{Message: message}, sizes: c.sizes}); err != nil {
 		return err
 	}
 	return c.checkRoom()
+}
+
+// sendBatches is like fill, with batches as large as the level of db allows.
+func (add changes) sendBatches(ctx context.Context, db *client.Client, b *batch) (Done, error) {
+	limit, err := db.MaxTxnBytes(ctx)
+	if err != nil {
+		return Done{}, err
+	}
+	b.wide = limit > 0
+	err = add.fill(ctx, b)
+	return b.done, err
 }
 
 // fill sends all changes through b.

@@ -113,8 +113,10 @@ func (c *checker) check(ctx context.Context, t client.Txn) error {
 	return c.count(ctx, t)
 }
 
-// tryOps calls Try. It sends a value only if all earlier values were shorter.
+// tryOps calls Try. It sends a value only if all earlier values were shorter. It sends no
+// conditions, because they name the same files.
 func (c *checker) tryOps(ctx context.Context, t client.Txn) error {
+	t.If = nil
 	t.Do = slices.Clone(t.Do)
 	for i, op := range t.Do {
 		if len(op.Value) <= c.longest {

@@ -69,18 +69,15 @@ func Lookup(ctx context.Context, db *client.Client, files []client.File) ([]Pres
 	return found, err
 }
 
-// Loader writes files in transactions of limited size. It writes only files that
-// differ, so a second run continues where the first one failed.
+// Loader writes the files of a plan. If another client changes one of them meanwhile, it compares
+// them again.
 type Loader struct {
 	db       *client.Client
 	existing Existing
 	message  string
 
-	files []client.File // pending, for the next transaction
-	bytes int           // total size of their values
-
-	// Done counts the written files. Same counts files that already had the value,
-	// and Kept files that kept another value.
+	// Done counts the written files. Same counts those that another client has given the
+	// value, and Kept those that keep another one.
 	Done       Done
 	Same, Kept int
 }
@@ -90,76 +87,74 @@ func NewLoader(db *client.Client, existing Existing, message string) *Loader {
 	return &Loader{db: db, existing: existing, message: message}
 }
 
-// AtOnce writes the files of p in one transaction, or returns ErrNeedsBatches. It must be
-// called before Add, and p must have no deletions.
-func (l *Loader) AtOnce(ctx context.Context, p Plan) error {
-	done, err := p.AtOnce(ctx, l.db, l.message, Guard{})
-	if errors.Is(err, ErrNeedsBatches) {
-		return err
-	}
-	if !errors.Is(err, client.ErrRevMismatch) {
-		l.Done = done
-		return err
-	}
-	// The store has accepted the size, so Flush can compare all files again.
-	for _, d := range p.Sorted() {
-		l.files = append(l.files, *d.A)
-	}
-	return l.Flush(ctx)
-}
-
-// Add adds a file. Only its path and value are used.
-func (l *Loader) Add(ctx context.Context, f client.File) error {
-	if len(l.files) == maxChanges || l.bytes+len(f.Value) > maxBytes {
-		if err := l.Flush(ctx); err != nil {
-			return err
+// Write writes the files of p, in one transaction if possible. Otherwise it checks them all first,
+// and calls progress after each batch. p must have no deletions.
+func (l *Loader) Write(ctx context.Context, p Plan, progress func()) (err error) {
+	l.Done, err = p.AtOnce(ctx, l.db, l.message, Guard{})
+	if errors.Is(err, client.ErrRevMismatch) { // the store has accepted the size
+		var files []client.File
+		for d := range p.sorted {
+			files = append(files, *d.A)
 		}
+		return l.retry(ctx, files)
 	}
-	l.files = append(l.files, f)
-	l.bytes += len(f.Value)
-	return nil
+	if !errors.Is(err, ErrNeedsBatches) {
+		return err
+	}
+	if err := p.Check(ctx, l.db, l.message); err != nil && !errors.Is(err, client.ErrRevMismatch) {
+		return err
+	}
+	send := func(ctx context.Context, t client.Txn) (int64, error) {
+		defer progress()
+		if err := l.send(ctx, t); !errors.Is(err, client.ErrRevMismatch) {
+			return 0, err
+		}
+		files := make([]client.File, len(t.Do))
+		for i, op := range t.Do {
+			files[i] = client.File{Path: op.Path, Value: op.Value}
+		}
+		return 0, l.retry(ctx, files)
+	}
+	_, err = changes(p.add).sendBatches(ctx, l.db, &batch{send: send, txn: client.Txn{Message: l.message}})
+	return err
 }
 
-// Flush writes the pending files. If another client changes one of them at the same
-// time, Flush reads them again and retries.
-func (l *Loader) Flush(ctx context.Context) error {
-	if len(l.files) == 0 {
-		return nil
+// send sends t, and counts its files.
+func (l *Loader) send(ctx context.Context, t client.Txn) error {
+	rev, err := finishTxn(ctx, l.db, t)
+	l.Done.Failed = len(t.Do)
+	if err == nil {
+		l.Done.Failed = 0
+		l.Done.Add(len(t.Do), rev)
 	}
+	return err
+}
+
+// retry compares files with the store again, and writes those that differ in one transaction.
+func (l *Loader) retry(ctx context.Context, files []client.File) error {
 	for range maxTries {
-		found, err := Lookup(ctx, l.db, l.files)
+		found, err := Lookup(ctx, l.db, files)
 		if err != nil {
 			return err
 		}
-		t, same, kept, err := l.transaction(found)
-		if err != nil {
+		t, same, kept, err := l.transaction(files, found)
+		if err == nil && len(t.Do) > 0 {
+			err = l.send(ctx, t)
+		}
+		if !errors.Is(err, client.ErrRevMismatch) {
+			l.Same += same
+			l.Kept += kept
 			return err
 		}
-		var rev int64
-		if len(t.Do) > 0 {
-			rev, err = finishTxn(ctx, l.db, t)
-		}
-		if errors.Is(err, client.ErrRevMismatch) {
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		if rev != 0 {
-			l.Done.Add(len(t.Do), rev)
-		}
-		l.Same, l.Kept = l.Same+same, l.Kept+kept
-		l.files, l.bytes = l.files[:0], 0
-		return nil
 	}
 	return fmt.Errorf("gave up after %d attempts: other clients keep changing these files", maxTries)
 }
 
 // transaction returns a transaction that writes the files that differ, on the
 // condition that they are still as found.
-func (l *Loader) transaction(found []Present) (t client.Txn, same, kept int, err error) {
+func (l *Loader) transaction(files []client.File, found []Present) (t client.Txn, same, kept int, err error) {
 	t.Message = l.message
-	for i, f := range l.files {
+	for i, f := range files {
 		cond := client.Unchanged(f.Path, found[i].Rev)
 		switch {
 		case found[i].Err != nil:

@@ -3,22 +3,25 @@ package tree
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/server/boot"
 )
 
-// load sets the files /d/000 to /d/count to "loaded".
+// load sets the files /d/000 to /d/count to "loaded", with a plan that expects none of them.
 func load(t *testing.T, db *client.Client, existing Existing, count int) (*Loader, error) {
 	t.Helper()
 	l := NewLoader(db, existing, "why")
+	var p Plan
 	for i := range count {
-		if err := l.Add(t.Context(), client.File{Path: fmt.Sprintf("/d/%03d", i), Value: []byte("loaded")}); err != nil {
-			return l, err
-		}
+		f := client.File{Path: fmt.Sprintf("/d/%03d", i), Value: []byte("loaded")}
+		p = append(p, Difference{Name: f.Path, A: &f})
 	}
-	return l, l.Flush(t.Context())
+	return l, l.Write(t.Context(), p, func() {})
 }
 
 // The result depends on the existing files. A second run continues where the first
@@ -34,7 +37,8 @@ func TestLoad(t *testing.T) {
 		{Replace, 299, 1, 0, "loaded"},
 	}
 	for _, tt := range tests {
-		onNode(t, func(t *testing.T, n *clitest.Node, db *client.Client) {
+		clitest.Of().OnCluster(t, doozertest.Options{Configure: func(c *boot.Config) { c.Level = 2 }}, func(t *testing.T, n *clitest.Node) {
+			db := n.DB
 			n.Write(t, "/d/150", "loaded")
 			n.Write(t, "/d/200", "other")
 			l, err := load(t, db, tt.existing, 300)
@@ -89,8 +93,8 @@ func TestRevert(t *testing.T) {
 			return r
 		}
 		r := plan()
-		if len(r) != 201 || r.Transactions() != 2 {
-			t.Errorf("%d changes in %d transactions", len(r), r.Transactions())
+		if count, err := r.Transactions(ctx, db, strings.Repeat("m", 6000)); len(r) != 201 || count != 2 {
+			t.Errorf("%d changes in %d transactions, %v", len(r), count, err)
 		}
 		n.Write(t, "/d/150", "meanwhile")
 		if done, err := r.Do(ctx, db, ""); !errors.Is(err, client.ErrRevMismatch) || done.Files != 0 {

@@ -42,66 +42,44 @@ func dropValue(f *client.File) {
 }
 
 // Transactions returns the number of transactions that InBatches needs.
-func (p Plan) Transactions() (n int) {
-	b := &batch{send: func(context.Context, client.Txn) (int64, error) { n++; return 0, nil }}
-	_ = changes(p.add).fill(context.Background(), b) // nothing is sent
-	return n
+func (p Plan) Transactions(ctx context.Context, db *client.Client, message string) (int, error) {
+	send := func(context.Context, client.Txn) (int64, error) { return 0, nil }
+	done, err := changes(p.add).sendBatches(ctx, db, &batch{send: send, txn: client.Txn{Message: message}})
+	return len(done.Revs), err
 }
 
 // Do makes the changes, in one transaction if possible. It stops with an error at a file
 // that has changed since the plan was made.
 func (p Plan) Do(ctx context.Context, db *client.Client, message string) (Done, error) {
-	if p.Transactions() <= 1 { // saves the request for the limit
-		return p.InBatches(ctx, db, message)
+	done, err := changes(p.add).inOneBatch(ctx, db, message) // saves the request for the limit
+	if errors.Is(err, ErrNeedsBatches) {
+		return changes(p.add).run(ctx, db, message)
 	}
-	return changes(p.add).run(ctx, db, message)
+	return done, err
 }
 
 // AtOnce is like Do, but uses one transaction or returns ErrNeedsBatches.
 func (p Plan) AtOnce(ctx context.Context, db *client.Client, message string, guard Guard) (Done, error) {
-	return changes(func(ctx context.Context, b *batch) error {
-		b.guard = guard
-		return p.add(ctx, b)
-	}).atOnce(ctx, db, message)
-}
-
-// InBatches is like Do, but always uses batches.
-func (p Plan) InBatches(ctx context.Context, db *client.Client, message string) (Done, error) {
-	return changes(p.add).inBatches(ctx, db, message)
-}
-
-// InWideBatches is like InBatches, but from level 3 on, a batch has thousands of small changes.
-// That saves most of the requests. The last batch has the message last instead.
-func (p Plan) InWideBatches(ctx context.Context, db *client.Client, message, last string) (Done, error) {
-	add, err := p.wide(ctx, db, last)
-	if err == nil {
-		err = add.check(ctx, db, message)
-	}
+	limit, err := db.MaxTxnBytes(ctx)
 	if err != nil {
 		return Done{}, err
 	}
-	b := newBatch(db, message)
-	err = add.fill(ctx, b)
-	return b.done, err
-}
-
-// CheckWide is Check for InWideBatches.
-func (p Plan) CheckWide(ctx context.Context, db *client.Client, message string) error {
-	add, err := p.wide(ctx, db, message)
-	if err != nil {
-		return err
+	if limit == 0 || len(p) > store.MaxTxnParts {
+		return Done{}, ErrNeedsBatches
 	}
-	return add.check(ctx, db, message)
+	return changes(func(ctx context.Context, b *batch) error {
+		b.guard = guard
+		return p.add(ctx, b)
+	}).atOnce(ctx, db, message, limit)
 }
 
-func (p Plan) wide(ctx context.Context, db *client.Client, last string) (changes, error) {
-	limit, err := db.MaxTxnBytes(ctx)
-	return func(ctx context.Context, b *batch) error {
-		b.wide = limit > 0
+// InBatches is like Do, but always uses batches. The last batch has the message last instead.
+func (p Plan) InBatches(ctx context.Context, db *client.Client, message, last string) (Done, error) {
+	return changes(func(ctx context.Context, b *batch) error {
 		err := p.add(ctx, b)
 		b.txn.Message = last
 		return err
-	}, err
+	}).inBatches(ctx, db, message)
 }
 
 // GuardAt returns a guard for the directory that has all files of p, which were read at rev. p must
@@ -124,10 +102,10 @@ func (p Plan) Check(ctx context.Context, db *client.Client, message string) erro
 	return changes(p.add).check(ctx, db, message)
 }
 
-// Sorted returns the changes in the order in which to make them. Deletions come first,
+// sorted yields the changes in the order in which to make them. Deletions come first,
 // because a file may replace a directory, or vice versa. Files that grow come last, so
 // that the others have made room for them.
-func (p Plan) Sorted() Plan {
+func (p Plan) sorted(yield func(Difference) bool) {
 	rank := func(d Difference) int {
 		switch {
 		case d.A == nil:
@@ -137,12 +115,18 @@ func (p Plan) Sorted() Plan {
 		}
 		return 2
 	}
-	return slices.SortedStableFunc(slices.Values(p), func(a, b Difference) int { return rank(a) - rank(b) })
+	for next := range 3 {
+		for _, d := range p {
+			if rank(d) == next && !yield(d) {
+				return
+			}
+		}
+	}
 }
 
 func (p Plan) add(ctx context.Context, b *batch) error {
 	emptied := map[string]bool{} // the directories above deleted files
-	for _, d := range p.Sorted() {
+	for d := range p.sorted {
 		conds := []client.Cond{b.expect(d.Name, d.B)}
 		if d.A == nil {
 			for dir := range parents(d.Name) {

@@ -1,0 +1,74 @@
+package bulk
+
+// This file stops a verb that reads more files than it or the store can hold.
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+	"github.com/doozer-store/doozer/internal/memory"
+	"github.com/doozer-store/doozer/store"
+)
+
+// fileOverhead is about the memory that a file takes besides its path and value, in bytes.
+const fileOverhead = 300
+
+// budget counts the memory of the files that a verb holds, in bytes.
+type budget struct {
+	used  int64
+	limit int64 // zero means no limit
+}
+
+// newBudget returns a budget of half of the memory.
+func newBudget() budget {
+	memory.LimitRuntime() // so that garbage doesn't take the other half
+	return budget{limit: memory.Usable() / 2}
+}
+
+// take counts a file.
+func (b *budget) take(path string, value []byte) {
+	b.used += fileOverhead + int64(len(path)+cap(value))
+}
+
+// check returns an error with advice if the files exceed the budget.
+func (b *budget) check(files, advice string) error {
+	if b.limit > 0 && b.used > b.limit {
+		return fmt.Errorf("%s take more than %s, which is half of the memory; %s", files, cli.Size(b.limit), advice)
+	}
+	return nil
+}
+
+// room notices early that new files can't fit into a directory, however much the others shrink.
+// Plan.Check does the exact sum, but needs all files.
+type room struct {
+	limits []client.DirLimit
+	added  []int64 // the size of the new files below each limit; nil before the first one
+}
+
+// take counts the file of d if it is new, and returns an error if it can't fit.
+func (r *room) take(ctx context.Context, db *client.Client, d tree.Difference) (err error) {
+	if d.B != nil {
+		return nil
+	}
+	if r.added == nil {
+		if r.limits, err = db.DirLimits(ctx); err != nil {
+			return err
+		}
+		r.added = make([]int64, len(r.limits))
+	}
+	for i, l := range r.limits {
+		if l.Dir != "/" && !strings.HasPrefix(d.Name, l.Dir+"/") {
+			continue
+		}
+		r.added[i] += store.FileSize(d.Name, "", int64(len(d.A.Value)))
+		if r.added[i] > max(l.Limit, l.Used, cli.MaxInput) { // a smaller dump is quick to check exactly
+			return fmt.Errorf("%w: the new files take more than %s, the limit of directory %s; nothing was written: load fewer, or raise the limit in %s",
+				client.ErrTooLarge, store.SizeText(l.Limit), l.Dir, store.LimitsFile)
+		}
+	}
+	return nil
+}
