@@ -34,10 +34,9 @@ class Leader:
 
 def is_plain(addr: str) -> bool:
     """Report whether an address is one word without markup, as in Go's registry."""
-    rest = re.sub(r"&[a-z]\w*=", "", addr, flags=re.ASCII)  # parameters of a URL
-    return addr != "" and all(
-        unicodedata.category(c)[0] in "LMN" or c in "-._~:/?=@%+,[]" for c in rest
-    )
+    # The pattern removes the parameters of a URL, and the allowed ASCII characters.
+    rest = re.sub(r"&[a-z]\w*=|[-\w.~:/?=@%+,\[\]]+", "", addr, flags=re.ASCII)
+    return addr != "" and all(unicodedata.category(c)[0] in "LMN" for c in rest)
 
 
 def decode_instances(files: Mapping[str, File]) -> list[Instance]:
@@ -74,12 +73,14 @@ def when_different(
     if on_change is None:
         return None
     callback = on_change
-    last: list[T] = []
+    last = ""  # as text, because the callback may change its value
 
     def notify(files: Mapping[str, File], changed: frozenset[str]) -> None:
-        if last != [value := decode(files)]:
-            last[:] = [value]
-            callback(decode(files))  # a copy, which it may change
+        nonlocal last
+        value = decode(files)
+        if (text := repr(value)) != last:
+            last = text
+            callback(value)
 
     return notify
 
