@@ -98,8 +98,8 @@ func (w *watchdog) stopPrograms(pids []int, now time.Duration) {
 	w.warnIfDenied()
 }
 
-// termProgram sends SIGTERM to a remaining program. If that has a group of its own, as under
-// timeout(1), all of the group gets it. The command's group may contain daemons.
+// termProgram sends SIGTERM to a remaining program. If it is in another group, as under
+// timeout(1), that whole group gets it. The command's group may contain daemons.
 func (w *watchdog) termProgram(pid int) {
 	switch group := groupOf(pid); group {
 	case 0:
