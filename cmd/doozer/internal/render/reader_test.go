@@ -3,11 +3,13 @@ package render
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/access"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/doozertest"
 )
@@ -70,6 +72,29 @@ func TestFewGetsOfManyFiles(t *testing.T) {
 		writeSites(t, n.DB, 2*minGets*filesPerGet)
 		if p, _ := execute(t, n.DB, fmt.Sprintf(getAll, minGets)); len(p.reader.files) > minGets*(filesPerGet+1) {
 			t.Errorf("%d files were read", len(p.reader.files))
+		}
+	})
+}
+
+// The lists need no right beyond those to the paths, and don't turn a hidden file into a missing one.
+func TestManyGetsWithNarrowKey(t *testing.T) {
+	clitest.Of(Register, access.Register).OnCluster(t, doozertest.Options{Keys: true}, func(t *testing.T, n *clitest.Node) {
+		writeSites(t, n.DB, 100)
+		n.Addr = n.Cluster.KeyFile()
+		text := fmt.Sprintf(getAll, 99)
+		for i, c := range []struct{ rights, text, stderr string }{
+			{"--read /sites/?/host --read /sites/??/host", text, ""},
+			{"--read /sites/** --except /sites/99/host", text + `{{getOr "/sites/99/host" ""}}`, "/sites/99/host: "},
+		} {
+			key := filepath.Join(t.TempDir(), "key")
+			if inv := n.Do("", strings.Fields(fmt.Sprint("access add app", i, " --out ", key, " ", c.rights))...); inv.Status != 0 {
+				t.Fatal(inv.Stderr.String())
+			}
+			template, result := saveTemplate(t, c.text)
+			inv := n.Do("", "-a", key, "render", "--once", template, result)
+			if stderr := inv.Stderr.String(); (inv.Status == 0) != (c.stderr == "") || !strings.Contains(stderr, c.stderr) {
+				t.Errorf("%s: status %d, %s", c.rights, inv.Status, stderr)
+			}
 		}
 	})
 }
