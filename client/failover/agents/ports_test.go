@@ -106,6 +106,31 @@ func TestRefusedPassword(t *testing.T) {
 	awaitAnswer(t, cfg, "/health", "")
 }
 
+// TestFailoverNeedsPassword checks that only a Sentinel port with a password may switch a Redis that has one.
+func TestFailoverNeedsPassword(t *testing.T) {
+	t.Parallel()
+	login := func() (string, string) { return "", "secret" }
+	for password, want := range map[string]string{"": "--sentinel-auth-file", "secret": "NOGOODSLAVE"} {
+		store := fakestore.New()
+		a := config(t, store, "g", redistest.Start(t, redistest.Fence, "requirepass secret"))
+		a.Credentials = login
+		cfg := &Config{Agents: []agent.Config{a}, Open: open(store)}
+		if password != "" {
+			cfg.Credentials = login
+		}
+		runWithPorts(t, cfg)
+		awaitAnswer(t, cfg, "/primary", "")
+		c, err := replica.Open(t.Context(), replica.Target{Addr: cfg.Sentinel.Addr().String(), Password: password})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		if _, err := c.Do(t.Context(), "SENTINEL", "FAILOVER", "g"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("the reply is %v, want %s", err, want)
+		}
+	}
+}
+
 // TestSharedLogin checks which passwords the Sentinel port accepts. The agent's is "old".
 func TestSharedLogin(t *testing.T) {
 	t.Parallel()

@@ -185,7 +185,7 @@ func TestRedisCLI(t *testing.T) {
 		{addr, "sentinel ckquorum g1", "", "OK 2 usable Sentinels. Quorum and failover authorization can be reached\n"},
 		{addr, "", "sentinel get-master-addr-by-name g1\nrole\n", "10.0.0.1\n6379\nsentinel\ng1\n"},
 		{addr, "--no-raw role", "", "1) \"sentinel\"\n2) 1) \"g1\"\n"},
-		{addr, "sentinel failover g1", "", "ERR use 'doozer redis switch'\n\n"},
+		{addr, "sentinel failover g1", "", "ERR this port has no password, but Redis has; give the agent --sentinel-auth-file, or run 'doozer redis switch'\n\n"},
 		{secret, "--no-auth-warning -a secret ping", "", "PONG\n"},
 		{secret, "--no-auth-warning --user default -a secret -3 ping", "", "PONG\n"},
 		{secret, "ping", "", "NOAUTH Authentication required.\n\n"},

@@ -15,7 +15,8 @@ type Group struct {
 	Source failover.ViewSource
 	// Self is the name of this agent's node in the group.
 	Self string
-	// Switcher handles SENTINEL FAILOVER. If it is nil, the command is rejected.
+	// Switcher handles SENTINEL FAILOVER. It is nil if the command needs a password that
+	// the port lacks.
 	Switcher Switcher
 }
 

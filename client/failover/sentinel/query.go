@@ -334,7 +334,7 @@ func (c *conn) failover(g *groupState, v view) {
 		c.out.fail("ERR No such master with that name")
 		return
 	case g.Switcher == nil:
-		c.out.fail("ERR use 'doozer redis switch'")
+		c.out.fail("ERR this port has no password, but Redis has; give the agent --sentinel-auth-file, or run 'doozer redis switch'")
 		return
 	case v.Register.State != failover.Running:
 		c.out.fail(busy)

@@ -87,7 +87,7 @@ func TestQueries(t *testing.T) {
 		{"SENTINEL master other", "-ERR~No~such~master~with~that~name"},
 		{"SENTINEL replicas other", "-ERR~No~such~master~with~that~name"},
 		{"SENTINEL master", "-ERR~wrong~number~of~arguments~for~'sentinel|master'~command"},
-		{"SENTINEL failover g1", "-ERR~use~'doozer~redis~switch'"},
+		{"SENTINEL failover g1", "-ERR~this~port~has~no~password,~but~Redis~has;~give~the~agent~--sentinel-auth-file,~or~run~'doozer~redis~switch'"},
 		{"SENTINEL set g1 quorum 2", "-ERR~not~available~to~clients:~the~group~is~configured~with~'doozer~redis~conf'"},
 		{"SENTINEL nonsense", "-ERR~unknown~subcommand~'nonsense'.~Try~SENTINEL~HELP."},
 	}

@@ -70,7 +70,7 @@ replicas use them to connect to the master. The agent reads the file for each
 connection, so you can change the password without a restart.
 --sentinel-auth-file has the same format, for clients of the Sentinel port. If
 both files agree, that port also accepts the other passwords that the user has
-in Redis.
+in Redis. With --auth-file alone, the port refuses SENTINEL FAILOVER.
 
 The command of --on-change runs without a shell whenever the master changes. Its
 environment contains DOOZER_REDIS_GROUP, _NODE, _ROLE (of this server), _STATE,
