@@ -60,7 +60,7 @@
 //
 // A restarted server is not elected while another one may have more data.
 //
-// A master that hangs is killed only if another node would be elected at once. A server
+// A master that hangs is killed only if another node has all of its writes. A server
 // that may have data that the master lacks ([View.Alone]) becomes a replica only after
 // that data was saved. DESIGN.md has the limits of these guarantees.
 package failover

@@ -60,6 +60,11 @@ func TestElect(t *testing.T) {
 			c.Second = 91
 			c.Offset = 200
 		}, ""},
+		{"it can't save, but has more", func(_ *View, b, _ *Bid) { b.CantSave = true }, "b"},
+		{"it can't save, and has no more", func(_ *View, b, c *Bid) {
+			b.CantSave = true
+			c.Offset = 100
+		}, "c"},
 		{"it has dropped writes", func(_ *View, b, _ *Bid) { dropWrites(b) }, "c"},
 		{"both have dropped writes", func(_ *View, b, c *Bid) { dropWrites(b, c) }, "b"},
 		{"the sound one is below the floor", func(v *View, b, _ *Bid) {
@@ -261,35 +266,5 @@ func checkChoice(t *testing.T, r Register, bids []Bid, want string) {
 	c := Elect(v, time.Hour, time.Hour)
 	if c.Winner != nil && c.Winner.Node != want || c.Winner == nil && (len(want) == 1 || !strings.Contains(c.Why, want)) {
 		t.Errorf("got %+v, %q; want %q", c.Winner, c.Why, want)
-	}
-}
-
-// The master a is lost, and the agent of b is late. If b was promoted by hand, it still accepts writes.
-func TestElectWaitsForMasterPromotedByHand(t *testing.T) {
-	conf := DefaultConf()
-	for _, tt := range []struct {
-		name string
-		bid  Bid
-		wait time.Duration
-	}{
-		{"c follows a", Bid{ReplID: "r", Second: -1}, conf.Bid()},
-		{"c follows b", Bid{ReplID: "q", ReplID2: "r", Second: 91}, conf.TTL()},
-		{"c was promoted", Bid{ReplID: "q", ReplID2: "r", Second: 91, Master: true}, conf.Bid()},
-	} {
-		bid := tt.bid
-		bid.Node = "c"
-		bid.Offset = 100
-		bid.Priority = 100
-		bid.Live = true
-		v := &View{Conf: conf, HasConf: true, Register: Register{State: Electing, Prev: "a", ReplID: "r"}, Bids: []Bid{bid}}
-		for _, name := range []string{"a", "b", "c"} {
-			v.Nodes = append(v.Nodes, NodeView{Node: Node{Name: name, Priority: 100}, Alive: name != "a"})
-		}
-		if c := Elect(v, time.Hour, tt.wait-time.Millisecond); c.Winner != nil || c.Wait != time.Millisecond {
-			t.Errorf("%s: just before %v: %+v", tt.name, tt.wait, c)
-		}
-		if c := Elect(v, time.Hour, tt.wait); c.Winner == nil {
-			t.Errorf("%s: after %v: %+v", tt.name, tt.wait, c)
-		}
 	}
 }

@@ -9,7 +9,8 @@ const (
 )
 
 var (
-	Build     = build
-	Locate    = (*View).locate
-	Successor = (*Situation).successor
+	Build       = build
+	Locate      = (*View).locate
+	SteppedDown = (*Register).steppedDown
+	Successor   = (*Situation).successor
 )

@@ -65,11 +65,14 @@ func (v *View) CanFailOver() (ok bool, why string) {
 
 // tooFarBehind reports whether the measured lag of a replica exceeds a limit for elections.
 func (v *View) tooFarBehind(s *Stat) bool {
-	missing := s.MasterOffset - s.Offset
 	tooOld := v.Conf.MaxLagS > 0 && s.LagMs > 1000*v.Conf.MaxLagS
-	tooMuch := v.Conf.MaxLagBytes > 0 && missing > v.Conf.MaxLagBytes
-	return missing > 0 && (tooOld || tooMuch)
+	tooMuch := v.Conf.MaxLagBytes > 0 && s.missing() > v.Conf.MaxLagBytes
+	return s.missing() > 0 && (tooOld || tooMuch)
 }
+
+// missing returns the number of bytes that a replica lacked when its agent compared it with the
+// master. It is zero for a replica that keeps up.
+func (s *Stat) missing() int64 { return max(0, s.MasterOffset-s.Offset) }
 
 // cutOff returns the other nodes with live agents if the running master answers none of
 // them, although it answers its own agent. Otherwise it returns nil.
@@ -122,5 +125,5 @@ func (s *Situation) handleCutOff(from []NodeView) Action {
 // the most data, and would win again. It bids only if the others find no winner.
 func (s *Situation) abstains() bool {
 	r := &s.View.Register
-	return r.Prev == s.Name && r.steppedDown() && s.Since < s.View.Conf.Bid()+abstainLimit
+	return r.Prev == s.Name && r.steppedDown() && s.Since < s.View.Conf.longestBid()+abstainLimit
 }

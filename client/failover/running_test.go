@@ -68,6 +68,93 @@ func TestSwitchToOldestVersion(t *testing.T) {
 	}
 }
 
+func TestSwitchToLeastLag(t *testing.T) {
+	s := Situation{Name: "a"}
+	for name, missing := range map[string]int64{"b": 9000, "c": 10, "d": 500} {
+		stat := Stat{Role: RoleReplica, Link: "up", Offset: 1, MasterOffset: 1 + missing}
+		s.View.Nodes = append(s.View.Nodes, NodeView{Node: Node{Name: name, Priority: int(missing)}, Stat: stat, Alive: true})
+	}
+	if best, why := s.successor(""); best == nil || best.Name != "c" {
+		t.Errorf("%+v, %s; want c", best, why)
+	}
+}
+
+// runningGroup returns the situation of a node in a group whose master is a.
+func runningGroup(name string, own Own) Situation {
+	s := Situation{Name: name, Session: "s" + name, Valid: true, SinceAuto: time.Hour, Own: own}
+	s.View = View{Epoch: 7, Conf: NewConf(2), HasConf: true, MasterAlive: true, Fresh: true}
+	s.View.Register = Register{State: Running, Node: "a", Addr: "h:1", Session: "sa", RunID: "ra", ReplID: "r"}
+	return s
+}
+
+func TestPromoteReplacesMasterThatCantSave(t *testing.T) {
+	s := runningGroup("a", Own{Up: true, Master: true, RunID: "ra", ReplID: "r", Denied: "MISCONF"})
+	if act := Decide(s); act.Kind != Idle || !strings.Contains(act.Why, "--accept-loss") {
+		t.Errorf("without a command: %+v", act)
+	}
+	s.View.Cmd = &Cmd{Verb: VerbPromote, AcceptLoss: true, To: "b", Epoch: 7}
+	if next := Decide(s).Next; next.State != Electing || next.To != "b" || !next.AcceptedLoss {
+		t.Errorf("the next register is %+v", next)
+	}
+	s.Own.Denied = ""
+	if act := Decide(s); act.Kind != Refuse {
+		t.Errorf("with a working disk: %+v", act)
+	}
+}
+
+// TestPrevEnd checks that an election learns the gate's offset only if no write can follow it.
+func TestPrevEnd(t *testing.T) {
+	for _, tt := range []struct {
+		name    string
+		own     Own
+		session string
+		want    int64
+	}{
+		{"exited", Own{Dead: true, RunID: "ra"}, "sa", 90},
+		{"hung", Own{Hung: true, RunID: "ra"}, "sa", 90},
+		{"restarted", Own{Up: true, RunID: "new"}, "sa", 90},
+		{"running", Own{Up: true, RunID: "ra"}, "sa", 0},
+		{"exited after the session", Own{Dead: true, RunID: "ra"}, "new", 0},
+	} {
+		s := runningGroup("a", tt.own)
+		s.Session = tt.session
+		s.GateOffset = 90
+		if got := s.startElection("", true).Next.PrevEnd; got != tt.want {
+			t.Errorf("%s: got %d, want %d", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestReplicaLeavesAddress(t *testing.T) {
+	for _, tt := range []struct {
+		occupant Occupant
+		link     string // "" if it is fenced
+		want     Kind
+	}{
+		{TheMaster, "down", Idle},
+		{Nobody, "up", Idle},
+		{Nobody, "down", Fence},
+		{Stranger, "up", Fence},
+		{Stranger, "sync", Fence},
+		{Nobody, "", Idle},
+		{Stranger, "", Idle},
+		{TheMaster, "", Replicate},
+	} {
+		own := Own{Up: true, ReplID: "r", Source: "h:1", Link: tt.link}
+		if tt.link == "" {
+			own = Own{Up: true, ReplID: "r", Fenced: true, Link: "down"}
+		}
+		for _, hasStore := range []bool{true, false} {
+			s := runningGroup("b", own)
+			s.Occupant = tt.occupant
+			s.Valid = hasStore
+			if got := Decide(s).Kind; got != tt.want {
+				t.Errorf("%+v, with the store %t: got %s", tt, hasStore, got)
+			}
+		}
+	}
+}
+
 // TestHungMaster checks that a master that hangs is replaced only if another node has
 // its data and would be elected. Otherwise the agent waits for it and gives the
 // reason.

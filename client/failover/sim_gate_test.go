@@ -88,6 +88,7 @@ func (w *world) acceptsWrites(a *simAgent) bool {
 func (w *world) openGate(a *simAgent) {
 	a.gate = true
 	a.gateSession = a.session
+	a.streamed = Held{ReplID: a.redis.replid, Offset: a.redis.offset()}
 	a.redis.shut = false
 	w.fitGate(a)
 	w.tendGate(a)

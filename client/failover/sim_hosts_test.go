@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	. "github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/internal/position"
 )
 
 // This file has the faults of everyday operation: slow commands, blocked ports, orderly
@@ -120,6 +121,13 @@ func (w *world) shorten(r *simRedis) {
 			return // another fault has intervened
 		}
 	}
+	// A recorded size is some seconds old, so the writes must be older.
+	dir := w.agents[slices.Index(w.redis, r)].dir
+	if position.Load[position.Record](dir, position.RecordFile).Size > 0 {
+		w.idle = true
+		w.work(settleTime/simLook, simLook)
+		w.idle = false
+	}
 	w.drain()
 	for _, x := range w.recent {
 		w.old = append(w.old, x.id)
@@ -130,7 +138,7 @@ func (w *world) shorten(r *simRedis) {
 		w.kill(a.redis)
 	}
 	w.logf("%s: its file is shortened", r.addr)
-	r.disk = r.disk[:len(r.disk)/2]
+	r.disk = r.disk[:max(len(r.disk)/2, min(r.compacted, len(r.disk)))] // its base file stays
 	r.damaged = true
 	w.heal()
 }

@@ -16,7 +16,7 @@ type outage struct {
 	stop func(*world)
 	// reasons are the situations in which the group may then wait for an operator.
 	reasons []reason
-	// allowed has the admitted findings. Without worseElected, no write may be lost.
+	// allowed has the admitted findings. Without fileLost, no write may be lost.
 	allowed []finding
 	sync    int
 	rdb     bool
@@ -24,7 +24,7 @@ type outage struct {
 
 var (
 	wholeFiles = []finding{needlessCopy}
-	tornFiles  = []finding{needlessCopy, worseElected}
+	tornFiles  = []finding{needlessCopy, fileLost}
 )
 
 var outages = []outage{
@@ -52,6 +52,7 @@ var outages = []outage{
 	{name: "cut without the agent", stop: cutAfter(stopMasterAgent, 3000), reasons: []reason{unsettled}, allowed: tornFiles},
 	{name: "half a command, then stop", stop: stopAfterHalfCommand, allowed: tornFiles},
 	{name: "cut, old disk", stop: cutAndRestoreDisk, allowed: tornFiles},
+	{name: "cut, old file", stop: cutAndRestoreFile, reasons: []reason{damaged}, allowed: tornFiles},
 
 	{name: "allowed by hand", stop: allowByHand(loseReplicaHost), allowed: tornFiles},
 	{name: "allowed by hand, no agent", stop: allowByHand(stopMasterAgent), allowed: tornFiles},
@@ -63,7 +64,7 @@ var outages = []outage{
 		name:    "promoted against the manual",
 		stop:    byHand{unseen: true, keepsRecord: true}.promote,
 		reasons: []reason{bypassed},
-		allowed: []finding{needlessCopy, worseElected, lostOldWrite, lostUnsaved},
+		allowed: []finding{needlessCopy, fileLost, lostOldWrite, lostUnsaved},
 	},
 }
 
@@ -106,7 +107,7 @@ func (o *outage) play(seed uint64, load simLoad) *world {
 	w.logs = !o.rdb
 	w.saves = o.rdb
 	w.calm = true
-	w.lossless = !slices.Contains(o.allowed, worseElected)
+	w.lossless = !slices.Contains(o.allowed, fileLost)
 	w.reasons = o.reasons
 	w.allowed = o.allowed
 	w.powerOn()
@@ -155,6 +156,22 @@ func cutAndRestoreDisk(w *world) {
 		w.returnAlone(a)
 		w.reasons = nil
 	}
+}
+
+// cutAndRestoreFile is like cutAndRestoreDisk for Redis's disk alone. The file is from before a
+// rewrite, and so is larger than the agent has recorded.
+func cutAndRestoreFile(w *world) {
+	r := w.master().redis
+	w.pass(30_000, 30_000)
+	file := slices.Clone(r.log)
+	compacted, rewrites := r.compacted, r.rewrites
+	rewriteFiles(w)
+	w.pass(20_000, 20_000)
+	w.cutPower()
+	r.disk = file
+	r.compacted = compacted
+	r.rewrites = rewrites
+	r.damaged = true
 }
 
 // stopAfterHalfCommand stops the group in an orderly way, after a cut that has left an incomplete

@@ -158,7 +158,7 @@ func (w *world) cutPower() {
 // when the group works again.
 func (w *world) powerOn(late ...*simAgent) {
 	if w.storeDown {
-		w.tick(simTTL + 1)
+		w.tick(w.ttl() + 1)
 		w.storeDown = false
 	}
 	for _, a := range w.shuffled() {

@@ -22,7 +22,9 @@ type finding string
 const (
 	needlessWait finding = "needless wait"
 	listedWait   finding = "listed wait"
-	worseElected finding = "worse elected"
+	worseElected finding = "worse elected" // no world allows it
+	absentLost   finding = "a better server was absent"
+	fileLost     finding = "an append-only file had more than its record"
 	worseAdvised finding = "worse advised"
 	needlessCopy finding = "needless copy"
 	listedCopy   finding = "listed copy" // needless, but the manual names the situation
@@ -194,6 +196,44 @@ func (w *world) isBehind(r *simRedis, others []*simRedis) bool {
 	return slices.ContainsFunc(others, func(o *simRedis) bool { return o.up && w.writes(o) > w.writes(r) })
 }
 
+// judgeWinner judges that r becomes the master after the election of an epoch.
+func (w *world) judgeWinner(r *simRedis, epoch int64) {
+	for _, a := range w.agents {
+		switch o := a.redis; {
+		case !w.isBehind(r, []*simRedis{o}), r.keys() == 0 && o.keys() == 0:
+		case o.hung && !o.slow: // checkKill judges that it survives
+		case o.fromFile():
+			w.report(fileLost, "%s has more than %s", o.addr, r.addr)
+		case w.wasAbsent(a, epoch):
+			w.report(absentLost, "%s has more than %s", o.addr, r.addr)
+		default:
+			w.report(worseElected, "%s has more than %s\n%+v\n%+v", o.addr, r.addr, w.current, w.latest().Bids)
+		}
+	}
+}
+
+// wasAbsent reports whether the server of a could not win the election of an epoch. It was known to
+// be down or without an agent, it made no bid for a whole TTL, or it was a master that others could
+// not reach.
+func (w *world) wasAbsent(a *simAgent, epoch int64) bool {
+	var views []View
+	for i := len(w.versions) - 1; i >= 0 && w.view(i).Epoch >= epoch; i-- {
+		if v := w.view(i); v.Epoch == epoch {
+			views = append(views, v)
+		}
+	}
+	hasBid := func(v View) bool { return slices.Contains(w.bidders(&v), a.redis) }
+	if w.decidedAt-w.electingAt >= w.ttl() && !slices.ContainsFunc(views, hasBid) {
+		return true
+	}
+	return slices.ContainsFunc(views, func(v View) bool {
+		n, _ := v.Node(a.name)
+		down := n.Stat.Role == RoleDown && n.Stat.Link == ""
+		cutOff := v.Register.Prev == a.name && SteppedDown(&v.Register)
+		return !n.Alive || down || cutOff
+	})
+}
+
 // onlyIn returns the writes that r has, and m lacks.
 func onlyIn(r, m *simRedis) []entry {
 	return slices.DeleteFunc(slices.Clone(r.log), func(e entry) bool { return !e.isWrite() || slices.Contains(m.log, e) })
@@ -208,7 +248,7 @@ func (w *world) judgeSave(a *simAgent, v *View) {
 	case v.Ahead(&a.own) != nil, r.unaware:
 		w.report(listedCopy, "%s", a.name)
 	default:
-		w.report(needlessCopy, "%s, with %+v after %+v", a.name, a.dir.files, v.History)
+		w.report(needlessCopy, "%s, with %+v and %+v after %+v", a.name, a.own, a.dir.files, v.History)
 	}
 }
 

@@ -44,7 +44,7 @@ type node struct {
 
 // slow sets timeouts that are long enough for a busy machine.
 func slow(c *failover.Conf) {
-	c.TTLms, c.HangMs, c.BidMs = 60_000, 60_000, 30_000
+	c.TTLms, c.HangMs = 60_000, 60_000
 	// On a busy machine, acknowledgements can take longer than the default, and
 	// Redis would then reject writes.
 	c.GateLagS = 10

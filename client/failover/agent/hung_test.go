@@ -34,6 +34,24 @@ func TestHungRedis(t *testing.T) {
 	g.awaitReplicas(next)
 }
 
+// TestHungWithLastWrite checks that a Redis that hangs with a write that no replica has is replaced,
+// but survives, so that the write is saved.
+func TestHungWithLastWrite(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 2, func(c *failover.Conf) { c.HangMs = 4000 })
+	m, v := g.awaitMaster(0)
+	g.awaitReady(m)
+	o := g.others(m)[0]
+	o.redis.Do("CONFIG", "SET", "masteruser", "nobody", "masterauth", "wrong")
+	o.redis.Do("CLIENT", "KILL", "TYPE", "master")
+	m.redis.Do("SET", "last", "1")
+	m.redis.Do("PING") // by now, Redis has written to its gate
+	m.redis.Signal(syscall.SIGSTOP)
+	g.awaitMaster(v.Epoch)
+	m.redis.Signal(syscall.SIGCONT)
+	g.await("the write is saved", func(v failover.View) bool { return v.History[len(v.History)-1].Lost[m.name].Commands > 0 })
+}
+
 // TestHungOnlyCopy checks that a Redis that hangs is not killed if no other server
 // has its data or if killing is disabled. Its gate is closed until it responds
 // again.

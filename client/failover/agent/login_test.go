@@ -146,7 +146,7 @@ func TestLoginCheck(t *testing.T) {
 func TestRefusedReplica(t *testing.T) {
 	t.Parallel()
 	var wrong atomic.Pointer[node]
-	g := newGroupWith(t, 3, func(c *failover.Conf) { c.BidMs = 500 }, func(n *node) {
+	g := newGroupWith(t, 3, nil, func(n *node) {
 		n.cfg.Credentials = func() (string, string) {
 			if wrong.Load() == n {
 				return "", "wrong"

@@ -17,7 +17,7 @@ import (
 // agentRights are the minimum permissions of an agent's user.
 // docs/reference/redis.md has the same list.
 const agentRights = "+ping +info +config|get +config|set +replicaof +replconf +psync +sync " +
-	"+client|kill +client|pause +client|unpause +script|kill +function|kill +xread %R~doozer:gate"
+	"+client|kill +client|pause +client|unpause +script|kill +function|kill +bgrewriteaof +xread %R~doozer:gate"
 
 // TestTLSAndUser checks failover of servers that require TLS, also for replication,
 // with an ACL user that has only the required permissions.
@@ -81,7 +81,7 @@ func TestStrict(t *testing.T) {
 func TestMaxLag(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, func(c *failover.Conf) {
-		c.MaxLagBytes, c.BidMs = 1<<20, 1000
+		c.MaxLagBytes = 1 << 20
 		c.MaxLagS = 0 // on a busy machine, the writes take long enough for this limit to apply
 	})
 	m, v := g.awaitMaster(0)

@@ -14,19 +14,31 @@ import (
 	"github.com/doozer-store/doozer/internal/sleep"
 )
 
-// witness checks that the master on another host answers at the address that clients use.
-// The link of a replica is no measure of that: if packets are dropped, it stays up for a
-// minute. Only the goroutine of run uses witness, except for misses.
+// witness checks who answers at the address of the master on another host. The link of a
+// replica is no measure of that: if packets are dropped, it stays up for a minute. Only the
+// goroutine of run uses witness, except for saw.
 type witness struct {
 	*env
-	conn   *replica.Conn // to the master, or nil
-	missed atomic.Int64  // the epoch whose master does not answer, or zero
+	conn *replica.Conn // to the master, or nil
+	last atomic.Pointer[sighting]
 }
 
-// misses reports whether the master of an epoch has been silent for too long.
-func (w *witness) misses(epoch int64) bool { return epoch != 0 && w.missed.Load() == epoch }
+// sighting is what a witness knows about the master of an epoch.
+type sighting struct {
+	epoch    int64
+	occupant failover.Occupant
+	silent   bool // nobody has answered for too long
+}
 
-// run pings the master until ctx is done.
+// saw returns the last sighting of an epoch's master.
+func (w *witness) saw(epoch int64) sighting {
+	if s := w.last.Load(); s != nil && s.epoch == epoch {
+		return *s
+	}
+	return sighting{epoch: epoch}
+}
+
+// run asks the master for its run id until ctx is done.
 func (w *witness) run(ctx context.Context) {
 	defer w.disconnect()
 	var epoch int64
@@ -38,53 +50,67 @@ func (w *witness) run(ctx context.Context) {
 			heard = time.Now()
 			w.disconnect()
 		}
-		switch r := &v.Register; {
-		case r.State != failover.Running, r.Node == w.cfg.Name:
-		case w.reaches(ctx, r.Addr):
-			heard = time.Now()
-			w.report(0)
-		case time.Since(heard) >= max(unreachableAfter, v.Conf.TTL()):
-			w.report(epoch)
+		if r := &v.Register; r.Writable() && r.Node != w.cfg.Name {
+			runID, err := w.ask(ctx, r.Addr)
+			if answered(err) {
+				heard = time.Now()
+			}
+			s := w.saw(epoch)
+			s.occupant = occupant(s.occupant, runID == r.RunID, err)
+			s.silent = time.Since(heard) >= max(unreachableAfter, v.Conf.TTL())
+			w.report(s)
 		}
 		_ = sleep.For(ctx, checkEvery)
 	}
 }
 
-func (w *witness) report(missed int64) {
-	before := w.missed.Swap(missed)
-	if before != missed {
+func (w *witness) report(s sighting) {
+	if s != w.saw(s.epoch) {
+		w.last.Store(&s)
 		w.wake()
 	}
 }
 
-// reaches reports whether the server at addr answers. A server that rejects the agent's
-// password or certificate has answered too.
-func (w *witness) reaches(ctx context.Context, addr string) bool {
-	err := w.ping(ctx, addr)
-	if err == nil || errors.Is(err, replica.ErrRefused) {
-		return true
+// occupant judges the result of ask. A master that is slow, or refuses the agent's login, still
+// accepts the connection. Its replicas must go on, or they might never complete their handshake.
+func occupant(before failover.Occupant, isMaster bool, err error) failover.Occupant {
+	op, _ := errors.AsType[*net.OpError](err)
+	switch {
+	case op != nil && op.Op == "dial":
+		return failover.Nobody
+	case err != nil:
+		return before
+	case isMaster:
+		return failover.TheMaster
 	}
-	w.disconnect()
+	return failover.Stranger
+}
+
+// answered reports whether a server has answered ask. One that rejects the agent's password or
+// certificate has answered too.
+func answered(err error) bool {
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return op.Op == "remote error" // an alert of TLS
 	}
-	return !wait.TimedOut(err) && !errors.Is(err, io.EOF)
+	return err == nil || !wait.TimedOut(err) && !errors.Is(err, io.EOF)
 }
 
-func (w *witness) ping(ctx context.Context, addr string) error {
+// ask returns the run id of the server at addr.
+func (w *witness) ask(ctx context.Context, addr string) (runID string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, witnessLimit)
 	defer cancel()
 	if w.conn == nil {
 		target := w.redis.target
 		target.Addr = addr
-		c, err := replica.Open(ctx, target)
-		if err != nil {
-			return err
+		if w.conn, err = replica.Open(ctx, target); err != nil {
+			return "", err
 		}
-		w.conn = c
 	}
-	_, err := w.conn.Do(ctx, "PING")
-	return err
+	text, err := w.conn.Do(ctx, "INFO", "server")
+	if err != nil && !errors.Is(err, replica.ErrRefused) {
+		w.disconnect()
+	}
+	return parseInfo(text)["run_id"], err
 }
 
 func (w *witness) disconnect() {

@@ -4,9 +4,12 @@ import (
 	"context"
 	"io"
 	"net"
+	"os"
+	"syscall"
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/replica"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
 
@@ -51,7 +54,6 @@ func TestUnreachableMaster(t *testing.T) {
 	// The running agents keep the long TTL of their sessions.
 	if _, err := failover.SetConf(t.Context(), g.store.Client(), "g", func(c *failover.Conf) error {
 		c.TTLms = 3000
-		c.BidMs = 1000
 		return nil
 	}); err != nil {
 		t.Fatal(err)
@@ -63,6 +65,46 @@ func TestUnreachableMaster(t *testing.T) {
 		t.Fatalf("%s is the master again, want another server", m.name)
 	}
 	g.awaitReplicas(next)
+}
+
+// TestStranger checks that a replica leaves the master's address when another process answers there,
+// even without an election.
+func TestStranger(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 2, nil)
+	m, v := g.awaitMaster(0)
+	g.awaitReady(m)
+	if _, err := failover.SetConf(t.Context(), g.store.Client(), "g", func(c *failover.Conf) error {
+		c.Paused = true
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	m.until("it sees the pause", func() bool { return m.agent.f.View().Conf.Paused })
+	o := g.others(m)[0]
+	m.redis.Kill()
+	m.redis.Append("replicaof no one")
+	m.redis.Run()
+	o.until("it has seen the other process", func() bool { return o.agent.witness.saw(v.Epoch).occupant == failover.Stranger })
+	o.until("it is fenced", func() bool { return o.redis.Info("master_port") == fencePort })
+}
+
+func TestOccupant(t *testing.T) {
+	for _, tt := range []struct {
+		isMaster bool
+		err      error
+		want     failover.Occupant
+	}{
+		{true, nil, failover.TheMaster},
+		{false, nil, failover.Stranger},
+		{false, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}, failover.Nobody},
+		{false, &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}, failover.TheMaster},
+		{false, replica.Refusal("WRONGPASS"), failover.TheMaster},
+	} {
+		if got := occupant(failover.TheMaster, tt.isMaster, tt.err); got != tt.want {
+			t.Errorf("%+v: got %d", tt, got)
+		}
+	}
 }
 
 // TestNewReplicationID checks that a failover works after the master has begun a new

@@ -140,6 +140,26 @@ func TestRepairReadsOnlyTheEnd(t *testing.T) {
 	}
 }
 
+// TestManualRemovesHoles runs the manual's command for the zeros of a full disk.
+func TestManualRemovesHoles(t *testing.T) {
+	t.Parallel()
+	need.Program(t, "perl")
+	page := readGlob(t, "../../../docs/redis-operations.md")[0]
+	command := regexp.MustCompile(`(?s)# (perl -i.*?)/var/lib/redis/appendonlydir/`).FindStringSubmatch(page)
+	if command == nil {
+		t.Fatal("the manual has no such command")
+	}
+	first, second := encode("SET a "+zeros+"*\r\n"+zeros+"$1"), encode("SET b 2")
+	path := t.TempDir() + "/1.incr.aof"
+	writeText(t, path, zeros+first+zeros+second)
+	if out, err := exec.Command("sh", "-c", command[1]+path).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if got := readGlob(t, path)[0]; got != first+second {
+		t.Errorf("the file has %q", strings.ReplaceAll(got, zeros, "<zeros>"))
+	}
+}
+
 func TestRepairKeepsFiveEnds(t *testing.T) {
 	t.Parallel()
 	dir := appendOnlyDir(t, "*")

@@ -68,8 +68,10 @@ elect none: the data of the remaining servers is too old, they are too far
 behind, or they may lack writes that were confirmed to be on replicas. The group
 then loses all data that only other servers have. With --accept-loss you confirm
 that. Before these servers follow the new master, their agents save the data to
-files: see 'doozer redis history'. If the group has a live master, use switch
-instead.`,
+files: see 'doozer redis history'.
+
+Promote also replaces a master that hangs, is unreachable, or can't write its
+files. To replace one that works, use switch.`,
 		Examples: []string{"doozer redis promote --accept-loss b", "doozer redis promote b --group cache --accept-loss"},
 		Args:     cli.Args("SERVER"),
 		Exit:     exitRedis,
