@@ -179,7 +179,7 @@ func (o *operator) startGroup() *redistest.Server {
 		printf '#!/bin/sh\nexec %%s -h %s -p %s "$@"\n' "$(command -v redis-cli)" >pod/redis-cli
 		chmod +x pod/redis-cli
 		sed -i.orig 's/127\.0\.0\.1/%[1]s/; s/^port=6380/port=%[3]s/' redis/import-rdb
-		doozer redis init --group cache --nodes 1 ttl_ms=10000`, host, s.Port, free))
+		doozer redis init --group cache --nodes 1`, host, s.Port, free))
 	agent := o.command(noFault, "exec doozer redis agent --group cache --name doozer-redis-0 --dir agent --redis "+s.Addr)
 	agent.Stderr = t.Output()
 	if err := agent.Start(); err != nil {

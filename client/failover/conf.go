@@ -36,12 +36,11 @@ type Conf struct {
 	// lose. If no server is known to have all older writes, there is no master until
 	// an operator accepts the loss. Zero means no limit.
 	MaxLagS int64 `json:"max_lag_s"`
-	// BidMs is the time in milliseconds that an election waits, after the first
-	// bid, for the other nodes whose agents are alive.
+	// BidMs is the time in milliseconds that an election waits, after the first bid, for
+	// live nodes that can only break a tie. Those that may have more data get TTLms.
 	BidMs int64 `json:"bid_ms"`
 	// HangMs is the time in milliseconds after which a master that does not respond
-	// is replaced, and killed if possible. That happens only if another
-	// node has its data. Otherwise the group waits for it.
+	// is replaced, if another node is within MaxLagS. Otherwise the group waits for it.
 	HangMs int64 `json:"hang_ms"`
 	// FlapMs is the minimum time in milliseconds between automatic failovers. It
 	// does not apply if the Redis process is known to have exited. Zero means no
@@ -66,9 +65,15 @@ type Conf struct {
 }
 
 // NewConf returns the settings of a new group.
+//
+// After a pause of the master's host, Redis acknowledges the writes in its sockets, even if it has
+// been replaced. The TTL outlasts the usual timeouts of clients, so that none still waits for them.
 func NewConf(nodes int) Conf {
 	c := DefaultConf()
-	c.Nodes, c.Failsafe = nodes, true
+	c.Nodes = nodes
+	c.TTLms = 10_000
+	c.MaxLagS = 45
+	c.Failsafe = true
 	return c
 }
 

@@ -13,8 +13,6 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/doozer-store/doozer/client/failover"
 )
 
 // Flags of the measurements. See cmd/failover.
@@ -63,10 +61,8 @@ func isDoozer(system string) bool { return strings.HasPrefix(system, "doozer") }
 // startSystem starts a group for faults like f.
 func startSystem(t *testing.T, system string, f fault) *group {
 	t.Helper()
-	if system == "doozer=production" {
-		conf := f.settings()
-		conf.TTLms, conf.MaxLagS = 10_000, 45
-		f.conf = func(c *failover.Conf) { *c = conf }
+	if system == "doozer=brief" {
+		f = brief(f)
 	}
 	down, ok := strings.CutPrefix(system, "sentinel=")
 	if !ok {

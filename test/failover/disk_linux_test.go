@@ -20,7 +20,7 @@ type disk struct {
 // disks has the disks of a group by the names of their hosts.
 type disks map[string]*disk
 
-// startOnDisks starts a group with the settings for production. Each host has append-only files, on
+// startOnDisks starts a group with the default settings. Each host has append-only files, on
 // a filesystem of the given kind. equip may be nil.
 func startOnDisks(t *testing.T, kind string, equip func(*host)) (*group, disks) {
 	need.Tier(t, need.Long)
@@ -29,7 +29,7 @@ func startOnDisks(t *testing.T, kind string, equip func(*host)) (*group, disks) 
 	}
 	t.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin")
 	all := disks{"a": newDisk(t, kind), "b": newDisk(t, kind), "c": newDisk(t, kind)}
-	g := startSystem(t, "doozer=production", fault{keys: true, equip: func(h *host) {
+	g := startSystem(t, "doozer", fault{keys: true, equip: func(h *host) {
 		h.dir = filepath.Join(all[h.name].dir, "agent")
 		h.redis.Kill()
 		h.redis.Append("appendonly yes\ndir " + all[h.name].dir)

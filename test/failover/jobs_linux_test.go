@@ -12,7 +12,7 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
-// hostPause is the pause that the settings for production must survive.
+// hostPause is the pause that the default settings must survive.
 const hostPause = 3 * time.Second
 
 var jobSteps = []struct {
@@ -64,7 +64,7 @@ func upgradeAgents(g *group, master *host) {
 func TestJobs(t *testing.T) {
 	need.Tier(t, need.Long)
 	released := installed(t, releasedAgent)
-	g := startSystem(t, "doozer=production", fault{equip: func(h *host) { h.agent = released }})
+	g := startSystem(t, "doozer", fault{equip: func(h *host) { h.agent = released }})
 	s := g.system.(*agents)
 	var sentinels []string
 	for _, port := range s.fronts {

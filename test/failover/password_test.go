@@ -73,7 +73,7 @@ func startPasswordGroup(t *testing.T) *passwordGroup {
 	need.Program(t, "redis-server")
 	g := &passwordGroup{t: t, home: t.TempDir(), hosts: map[string]*passwordHost{}}
 	st := &store{t: t, keys: true, Cluster: cluster.Start(t, cluster.Options{Binary: programs.Doozerd(t), Keys: true})}
-	g.shell(fmt.Sprintf("%q -a %q redis init -g g ttl_ms=10000 max_lag_s=45", programs.Doozer(t), st.URI()))
+	g.shell(fmt.Sprintf("%q -a %q redis init -g g", programs.Doozer(t), st.URI()))
 	var err error
 	if g.follow, err = failover.Follow(t.Context(), st.Client(), groupName); err != nil {
 		t.Fatal(err)

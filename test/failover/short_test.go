@@ -23,10 +23,23 @@ func patient(f fault) fault {
 	return f
 }
 
+// brief returns f for a group with ttl_ms=2000 and max_lag_s=15, unless f sets them. Most faults
+// must outlast the TTL, and older groups still have these settings.
+func brief(f fault) fault {
+	given := f.conf
+	f.conf = func(conf *failover.Conf) {
+		conf.TTLms, conf.MaxLagS = failover.DefaultConf().TTLms, failover.DefaultConf().MaxLagS
+		if given != nil {
+			given(conf)
+		}
+	}
+	return f
+}
+
 // start starts a group for faults like f.
 func start(t *testing.T, f fault) *group {
 	t.Helper()
-	g := startDoozer(t, newNetwork(t), patient(f), f.wait > 0)
+	g := startDoozer(t, newNetwork(t), patient(brief(f)), f.wait > 0)
 	g.varied = cluster.Long()
 	return g
 }

@@ -210,7 +210,7 @@ func restartRedisPods(n namespace) {
 // testRedisCache checks that a group without volumes keeps its keys in a rollout, and starts
 // empty after a restart of all pods.
 func testRedisCache(n namespace) {
-	steps := n.redisSection("Start a group", "max_lag_s=45", "max_lag_s=45 restart_wait_ms=0")
+	steps := n.redisSection("Start a group", "init --group cache", "init --group cache restart_wait_ms=0")
 	start := steps[2]
 	n.follow("Start the nodes")
 	n.useRedisImage("valkey", "9.1")

@@ -103,7 +103,7 @@ func (r *server) follows(s *site, master *server) bool {
 func (g *group) start(s *site) {
 	g.servers = []*server{newServer(s), newServer(s), newServer(s)}
 	s.doozer("redis init --group cache %s %s %s", g.servers[0].Addr, g.servers[1].Addr, g.servers[2].Addr)
-	s.doozer("redis conf ttl_ms=5000") // as for hosts that may freeze
+	s.doozer("redis conf hang_ms=20000") // as for slow commands
 	for _, r := range g.servers {
 		r.startAgent(s)
 	}

@@ -87,7 +87,7 @@ seconds. Only a new ttl_ms needs a restart of the agents.
   max_lag_s        never elect a server that may lack writes older than this
                    many seconds; 0 is no limit
   hang_ms          time without a response after which a master is replaced, if
-                   another server has its data; otherwise the group waits for it
+                   another server is within max_lag_s; otherwise the group waits
   restart_wait_ms  time to wait for the data of all servers if all available
                    ones were restarted, for example after a power failure
   strict           true: after the loss of a host, the next master waits until
@@ -97,7 +97,7 @@ seconds. Only a new ttl_ms needs a restart of the agents.
   paused, pause_why  see pause
 
 Leave the other settings that conf prints at their defaults.`,
-		Examples: []string{"doozer redis conf", "doozer redis conf ttl_ms=10000 max_lag_s=45", "doozer redis conf -o json | jq .sync"},
+		Examples: []string{"doozer redis conf", "doozer redis conf hang_ms=30000", "doozer redis conf -o json | jq .sync"},
 		Args:     cobra.ArbitraryArgs,
 		Exit:     exitRedis,
 		Run: func(ctx context.Context, _ *cobra.Command, given []string) error {
@@ -190,16 +190,14 @@ func (c *command) addRedisInit(parent *cobra.Command) {
 contact any server. The group has one server for each address, or --nodes, or
 three. The first master is elected when the agents of all servers are running.
 
-The settings are those of 'doozer redis conf'. By default, a master whose host
-or network pauses for 2 s is replaced, which can lose writes. In production, set
-ttl_ms=10000 max_lag_s=45.
+The settings are those of 'doozer redis conf'.
 
 The group is failsafe: during an outage of the store, the master continues to
 accept writes while its agent reaches all other agents at their --web or
 --sentinel ports. 'doozer redis conf failsafe=false' turns this off.`,
 		Examples: []string{
 			"doozer redis init --group cache 10.0.0.1:6379 10.0.0.2:6379 10.0.0.3:6379",
-			"doozer redis init --group cache --nodes 3 ttl_ms=10000 max_lag_s=45",
+			"doozer redis init --group cache --nodes 3 sync=1",
 		},
 		Args:   cobra.ArbitraryArgs,
 		Exit:   "  0   done\n  1   a group with this name exists\n  2   any other error\n  64  usage",
@@ -250,25 +248,8 @@ func (c *command) redisInit(ctx context.Context, group string, nodes int, args [
 		if _, err := failover.Init(ctx, db, group, conf); err != nil {
 			return redisError(err)
 		}
-		text := nextSteps(group, conf, addrs)
-		if cli.IsTerminal(c.Out) {
-			text += "\n\n" + pauseAdvice(group, conf)
-		}
-		return c.Print(text, conf)
+		return c.Print(nextSteps(group, conf, addrs), conf)
 	})
-}
-
-// pauseAdvice names the pause that replaces the master. A pause can begin just before a heartbeat
-// is due, so the session may outlast only half of its TTL.
-func pauseAdvice(group string, conf failover.Conf) string {
-	ttl := conf.TTL().Seconds()
-	text := fmt.Sprintf("If the master's host or network pauses for %g s (ttl_ms), the master is replaced,\n"+
-		"and its last writes can be lost. Any pause of over %g s can be enough.", ttl, ttl/2)
-	if conf.TTLms <= failover.DefaultConf().TTLms {
-		text += "\nIn production, run this before you start the agents:\n\n" +
-			"       doozer redis conf --group " + group + " ttl_ms=10000 max_lag_s=45"
-	}
-	return text
 }
 
 // nextSteps returns the instructions that init prints.

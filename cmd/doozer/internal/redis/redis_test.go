@@ -335,25 +335,12 @@ func TestInitWithSettings(t *testing.T) {
 				t.Errorf("init with %s exits with %d, want 64: %s", bad, inv.Status, &inv.Stderr)
 			}
 		}
-		inv := n.Do("", "redis", "init", "-g", "g", "h:1", "ttl_ms=10000", "h:2", "max_lag_s=45")
-		if strings.Contains(inv.Stdout.String(), "pause") {
-			t.Errorf("in a pipe, init prints\n%s", &inv.Stdout)
-		}
+		n.Do("", "redis", "init", "-g", "g", "h:1", "sync=1", "h:2", "hang_ms=500")
 		want := failover.NewConf(2)
-		want.TTLms, want.MaxLagS = 10_000, 45
+		want.Sync, want.HangMs = 1, 500
+		want.TTLms, want.MaxLagS = 10_000, 45 // the manual's defaults
 		if got, _, err := failover.ReadConf(t.Context(), n.DB, "g"); got != want {
 			t.Errorf("the settings are %+v, %v; want %+v", got, err, want)
 		}
 	})
-}
-
-func TestPauseAdvice(t *testing.T) {
-	for ttl, want := range map[int64]string{
-		2000:   `(?s)pauses for 2 s.*conf --group g ttl_ms=10000 max_lag_s=45$`,
-		10_000: `(?s)pauses for 10 s.*over 5 s can be enough.$`,
-	} {
-		if got := pauseAdvice("g", failover.Conf{TTLms: ttl}); !regexp.MustCompile(want).MatchString(got) {
-			t.Errorf("with ttl_ms=%d, the advice is %q, want a match of %s", ttl, got, want)
-		}
-	}
 }
