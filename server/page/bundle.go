@@ -17,9 +17,9 @@ var (
 	otherLine  = regexp.MustCompile(`(?m)^(?:import|export)\b.*`)
 )
 
-// jsdoc matches a JSDoc comment that fills whole lines. The script omits these, because a
-// browser has no use for types.
-var jsdoc = regexp.MustCompile(`(?m)^ */\*\*(?:[^*]|\*+[^*/])*\*+/\n`)
+// comment matches a JSDoc or line comment that fills whole lines. The script omits these, because
+// a browser has no use for them.
+var comment = regexp.MustCompile(`(?m)^ *(?:/\*\*(?:[^*]|\*+[^*/])*\*+/|//.*)\n`)
 
 // styles lists the style sheets. Later ones override earlier ones.
 var styles = []string{"base.css", "files.css", "cluster.css", "overview.css", "frame.css"}
@@ -50,7 +50,7 @@ func (b *bundle) add(module string, importers []string) error {
 	case !exists:
 		return fmt.Errorf("missing module: %s", strings.Join(chain, ", "))
 	}
-	source = jsdoc.ReplaceAll(source, nil)
+	source = comment.ReplaceAll(source, nil)
 	var head strings.Builder
 	for _, m := range importLine.FindAllStringSubmatch(string(source), -1) {
 		if err := b.add(m[3], chain); err != nil {

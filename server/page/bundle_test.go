@@ -16,6 +16,7 @@ func TestJoinModules(t *testing.T) {
 		{"import * as a from './a.js'\n", "export let x = 1\n", "a.js: unsupported form: export let x = 1"},
 		{"a()\n/** @type {A} */\nb()\n  /**\n   * @type {B}\n   */\nc()\n", "", "a()\nb()\nc()\n"},
 		{"/** @type {A} */ (a).b('/**')\n/** c */\nd()\n", "", "/** @type {A} */ (a).b('/**')\nd()\n"},
+		{"a('//')\n  // b\nc()\n", "", "a('//')\nc()\n"},
 		{"import a from './a.js'\n", "", "main.js: unsupported form: import a"},
 	} {
 		script, err := joinModules(map[string][]byte{"main.js": []byte(c.main), "a.js": []byte(c.a)})
