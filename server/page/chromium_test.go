@@ -211,6 +211,16 @@ func (b *browser) must(method string, params object, result any) {
 	}
 }
 
+// run runs f as a subtest.
+func (b *browser) run(name string, f func()) {
+	outer := b.t
+	defer func() { b.t = outer }()
+	outer.Run(name, func(t *testing.T) {
+		b.t = t
+		f()
+	})
+}
+
 func (b *browser) open(url string) {
 	b.t.Helper()
 	b.must("Page.navigate", object{"url": url}, nil)

@@ -111,7 +111,8 @@ func (w *world) export() {
 	w.set("/shop/limit", "later")
 
 	for dir, said := range map[string]string{"shop": "10 files", "sequence": "1 file", "redis": "without 1 file of running programs"} {
-		w.reopen(fmt.Sprintf("/%s?at=%d", dir, rev))
+		w.open(fmt.Sprintf("%s#/%s?at=%d", w.url, dir, rev))
+		w.shows(".pane h1", dir)
 		w.click(".pane button", "Export")
 		w.shows(".toast", "Exported", said)
 		want := doozer("dump", "/"+dir+"/**", "--rev", fmt.Sprint(rev))
@@ -134,7 +135,6 @@ func (w *world) export() {
 func (w *world) deleteDirectory() {
 	w.deleteTest()
 	w.deleteLock()
-	w.bringBackMany()
 	w.restoreOtherKind()
 
 	old := doozertest.Start(w.t, doozertest.Options{Configure: func(cfg *boot.Config) { cfg.Level = 2 }})
@@ -149,25 +149,6 @@ func (w *world) deleteDirectory() {
 	w.do("sessionStorage.clear()") // a later node may get the same port
 }
 
-// bringBackMany restores a directory of thousands of files.
-func (w *world) bringBackMany() {
-	var sets, dels []client.Op
-	for i := range 2100 {
-		path := fmt.Sprint("/gone/", i)
-		sets = append(sets, client.SetOp(path, []byte("v")))
-		dels = append(dels, client.DelOp(path))
-	}
-	w.txn("", sets...)
-	w.txn("", dels...)
-	w.reopen("/gone/")
-	w.click(".pane button", "Bring it back")
-	w.shows("dialog", "2,050 more files")
-	w.click("dialog button.main", "Bring it back")
-	w.shows(".toast", "is back")
-	w.expectFile("/gone/2099", "v")
-	w.txn("", dels...)
-}
-
 // restoreOtherKind restores a file whose path is now a directory, and then that directory.
 func (w *world) restoreOtherKind() {
 	asFile := w.set("/kind", "file")
@@ -176,10 +157,11 @@ func (w *world) restoreOtherKind() {
 		rev                 int64
 		button, path, value string
 	}{{asFile, "Restore this file", "/kind", "file"}, {asDir, "Restore this directory", "/kind/a", "below"}} {
-		w.reopen(fmt.Sprint("/kind?at=", tt.rev))
+		w.open(fmt.Sprint(w.url, "#/kind?at=", tt.rev))
 		w.click(".pane button", tt.button)
 		w.shows("dialog", "will be deleted", "comes back")
 		w.click("dialog button.main", "Restore")
+		w.until("!document.querySelector('dialog')")
 		w.shows(".toast", "is restored")
 		w.expectFile(tt.path, tt.value)
 	}
@@ -225,5 +207,6 @@ func (w *world) deleteLock() {
 	w.click("dialog button.main", "Delete")
 	w.click(".toast button", "Undo")
 	w.shows("dialog", "There is nothing to do")
+	w.click("dialog button", "Cancel")
 	w.expectMissing(held.Path())
 }

@@ -23,9 +23,10 @@
 //     rights.js decides which buttons the user gets.
 //   - Names: etcd.js decodes the keys and callers of the etcd port, paths.js shows
 //     paths and keys, and nearkey.js finds the key that a path has missed.
-//   - Writes: editor.js saves, restore.js plans an undo, and undo.js confirms it.
-//     gaps.js names the files that don't go back far enough. directory.js deletes
-//     and exports a directory. Every write has a condition on the files that it changes.
+//   - Writes: editor.js saves, restore.js plans an undo, preview.js shows the plan, and
+//     undo.js confirms it. gaps.js names the files that don't go back far enough.
+//     directory.js deletes and exports a directory. Every write has a condition on the
+//     files that it changes.
 //
 // A view builds its whole content for each update. The function patch of dom.js then
 // changes only the nodes that differ, so readers keep their selection and focus.

@@ -132,7 +132,7 @@ func (c *company) editAndUndo() {
 		c.signIn("Ann", 0) // providers differ in the case of addresses
 		c.showLimit()
 	})
-	c.press("e")
+	c.click(".pane button", "Edit")
 	c.replaceText("20")
 	c.save()
 	c.shows(".toast", "is saved")
@@ -195,7 +195,7 @@ func (c *company) refresh() {
 func (c *company) expiry() {
 	c.visit("ann", 0)
 	c.showLimit()
-	c.press("e")
+	c.click(".pane button", "Edit")
 	c.replaceText("draft")
 	r, err := http.Post(c.provider+"/revoke", "", nil)
 	c.check(err)
@@ -361,7 +361,7 @@ func (c *company) deadNode() {
 	c.cluster.Node(status.Name).Kill()
 	c.db = c.cluster.ClientAt(c.cluster.Leader())
 	c.expectLive("without a node")
-	c.press("e")
+	c.click(".pane button", "Edit")
 	c.replaceText("30")
 	c.save()
 	c.shows(".toast", "is saved")

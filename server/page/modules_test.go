@@ -52,12 +52,16 @@ func (w *world) globs() {
 		"/g/ab", "/g/a*", "/g/a**", "/g/*", "/g/**", "/g/**/a", "/g/**a", "/g/*/a", "/g/?", "/g/a?",
 		"/**/b", "/g/***", "/?", "/**", "/g/é", "/**maxconn**",
 	} {
-		var got struct{ Paths, AnyCase []string }
-		w.call("glob", fmt.Sprintf("({ paths: %s.split(' ').filter(m.matcher(%s)), anyCase: m.anyCase(%[2]s) })",
+		var got struct{ Paths, AnyCase, Below []string }
+		w.call("glob", fmt.Sprintf("({ paths: %s.split(' ').filter(m.matcher(%s)), anyCase: m.anyCase(%[2]s), below: m.globsBelow('/g', %[2]s) })",
 			quote(strings.Join(paths, " ")), quote(glob)), &got)
 		for _, path := range paths {
 			if want := matcher(glob)(path); slices.Contains(got.Paths, path) != want {
 				w.t.Errorf("%s matches %s: %t", glob, path, !want)
+			}
+			below := slices.ContainsFunc(got.Below, func(g string) bool { return matcher(g)(path) })
+			if below != (matcher(glob)(path) && strings.HasPrefix(path, "/g/")) {
+				w.t.Errorf("%s below /g is %q, which matches %s: %t", glob, got.Below, path, below)
 			}
 			if matcher(glob)(strings.ToLower(path)) && !slices.ContainsFunc(got.AnyCase, func(g string) bool { return matcher(g)(path) }) {
 				w.t.Errorf("none of %q matches %s", got.AnyCase, path)

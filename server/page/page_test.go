@@ -50,9 +50,17 @@ func (w *world) expectFile(path, value string) client.File {
 	return f
 }
 
+// root returns the directory that the page shows.
+func (w *world) root() (dir string) {
+	w.t.Helper()
+	w.check(w.eval("sessionStorage.getItem('doozer.root') ?? '/'", &dir))
+	return dir
+}
+
 // TestPage uses the page as people do, in a single browser.
 func TestPage(t *testing.T) {
 	need.NoRace(t, "the browser is another process")
+	t.Parallel()
 	w := newWorld(openBrowser(t), doozertest.Start(t, doozertest.Options{}))
 	for _, part := range []struct {
 		name string
@@ -64,7 +72,9 @@ func TestPage(t *testing.T) {
 		{"brokenJSON", (*world).brokenJSON},
 		{"refused", (*world).refused},
 		{"history", (*world).history},
+		{"compare", (*world).compare},
 		{"markup", (*world).markup},
+		{"rings", (*world).rings},
 		{"large", (*world).large},
 		{"moment", (*world).moment},
 		{"silent", (*world).silent},
@@ -72,6 +82,8 @@ func TestPage(t *testing.T) {
 		{"forms", (*world).forms},
 		{"search", (*world).search},
 		{"locks", (*world).locks},
+		{"keptLock", (*world).keptLock},
+		{"registry", (*world).registry},
 		{"services", (*world).services},
 		{"reader", (*world).reader},
 		{"names", (*world).names},
@@ -97,13 +109,12 @@ func TestPage(t *testing.T) {
 		{"etcdKeys", (*world).etcdKeys},
 		{"token", (*world).token},
 		{"account", (*world).account},
+		{"teamwork", (*world).teamwork},
+		{"undoLikeTheVerb", (*world).undoLikeTheVerb},
+		{"undoBehindBusyDirectory", (*world).undoBehindBusyDirectory},
+		{"restoreBesideBusyFile", (*world).restoreBesideBusyFile},
 	} {
-		t.Run(part.name, func(t *testing.T) {
-			outer := w.t
-			w.t = t
-			defer func() { w.t = outer }()
-			part.run(w)
-		})
+		w.run(part.name, func() { part.run(w) })
 	}
 }
 
@@ -114,7 +125,9 @@ func (w *world) live() {
 	w.shows(".live", "Live")
 	w.set("/app/web/config", "limit=10\n", client.Message("first"))
 	w.shows(".changes", "/app/web/config", "first")
-	w.click(".tree .row", "app")
+	if w.root() == "/" {
+		w.click(".tree .row", "app")
+	}
 	w.click(".tree .row", "web")
 	w.click(".tree .row", "config")
 	w.shows(".pane", "limit=10", "first")
@@ -144,7 +157,7 @@ func (w *world) chatter() {
 
 func (w *world) edit() {
 	w.open(w.url + "#/app/web/config")
-	w.shows(".pane", "limit=20")
+	w.shows(".pane", "limit=20", "Edit")
 	w.press("e")
 	w.until("document.activeElement.matches('textarea')")
 	w.do("document.activeElement.select()")
@@ -230,23 +243,30 @@ func (w *world) history() {
 	w.click("dialog button.main", "Restore")
 	w.shows(".toast", "is restored")
 	w.expectFile("/app/web/config", "limit=30\n")
+}
 
-	// JSON is compared by its members, regardless of formatting. At a past rev,
-	// later versions are hidden.
-	first := w.set("/shape", `{"a": 1, "b": 2}`)
-	w.set("/shape", "{\n  \"a\": 1,\n  \"b\": 3\n}\n")
-	w.open(w.url + "#/shape?tab=history")
+// compare checks that JSON is compared by its members, regardless of formatting. At a past rev,
+// later versions are hidden.
+func (w *world) compare() {
+	first := w.set("/compared/shape", `{"a": 1, "b": 2}`)
+	w.set("/compared/shape", "{\n  \"a\": 1,\n  \"b\": 3\n}\n")
+	w.open(w.url + "#/compared/shape?tab=history")
 	w.shows(".diff .less", `"b": 2`)
 	w.until("document.querySelectorAll('.diff .less').length === 1 && document.querySelectorAll('.revs a').length === 2")
-	w.open(fmt.Sprintf("%s#/shape?tab=history&at=%d", w.url, first))
+	w.open(fmt.Sprintf("%s#/compared/shape?tab=history&at=%d", w.url, first))
 	w.shows(".time", "As it was at")
 	w.until("document.querySelectorAll('.revs a').length === 1")
+	w.click(".compared a", "Open this change")
+	w.shows(".difference", "/compared/shape new")
+	w.click(".views a", "Changes")
+	w.click(".time button", "Back to now")
+	w.shows(".change", "b 2 → 3")
 }
 
 // markup checks that stored names and values always appear as text.
 func (w *world) markup() {
 	const name, value = `<img src=x onerror=document.title='run'>`, `<script>document.title = 'run'</script>`
-	w.open(w.url)
+	w.open(w.url + "#/")
 	w.set("/markup/"+name, value, client.Message(value))
 	w.shows(".changes", name, value)
 	w.click(".changes a", name)
@@ -255,10 +275,15 @@ func (w *world) markup() {
 	w.click(".tabs a", "History")
 	w.shows(".diff", value)
 	w.shows(".revs", value)
+	w.until("document.title !== 'run' && !document.querySelector('img, #main script')")
+}
+
+// rings checks that the names and addresses of a ring appear as text.
+func (w *world) rings() {
 	w.set("/ring/"+"<b>ring", `{"v":1,"nodes":{"<i>n":{"addr":"<u>addr"}}}`)
 	w.open(w.url + "#rings")
 	w.shows(".card", "<b>ring", "<i>n", "<u>addr")
-	w.until("document.title !== 'run' && !document.querySelector('img, #main script, #main b, #main u')")
+	w.until("!document.querySelector('#main :is(b, u)')")
 }
 
 // large checks the history of a value with the maximum number of lines, and a file
@@ -343,28 +368,30 @@ func (w *world) forms() {
 		w.open(w.url + "#/form")
 		w.shows(".pane .value", c.shown)
 		w.until(fmt.Sprintf("document.querySelector('.pane .value').textContent.includes('not valid') === %t", strings.Contains(c.shown, "not valid")))
-		w.open("about:blank")
 	}
 }
 
 func (w *world) search() {
-	w.open(w.url)
+	w.set("/Search/other/file", "")
+	w.set("/Search/first", "x")
+	w.open(w.url + "#/")
 	w.shows(".live", "Live")
-	w.press("/")
-	w.typeText("/then/*")
+	w.find("/search/*")
 	w.shows(".found", "1 file")
-	w.shows(".tree .row", "/then/later")
-	w.set("/then/found", "")
-	w.shows(".tree .row", "/then/found")
+	w.shows(".tree .row", "/Search/first")
+	w.set("/Search/empty", "")
+	w.shows(".tree .row", "/Search/empty")
 	w.press("ArrowDown")
 	w.press("Enter")
 	w.shows(".pane", "The file is empty")
 
+	w.find("arch/oth") // begins in the name of the directory
+	w.expectTexts(".tree .row", "/Search/other/file")
+
 	// A search ignores case. When it ends, the tree shows the open file.
-	w.set("/deep/er/MaxNeedle", "x")
-	w.press("/")
-	w.typeText("mAxneedle")
-	w.click(".tree .row", "/deep/er/MaxNeedle")
+	w.set("/Search/er/MaxNeedle", "x")
+	w.find("mAxneedle")
+	w.click(".tree .row", "/Search/er/MaxNeedle")
 	w.shows(".found", "1 file")
 	w.press("/")
 	w.press("Escape")
@@ -387,9 +414,9 @@ func (w *world) locks() {
 		_, err := lock.Acquire(ctx, s, "db/migrate", lock.Why("waits for it"))
 		got <- err
 	}()
-	w.open(w.url)
+	w.open(w.url + "#/")
 	w.shows(".state", "db/migrate", "1 waiting")
-	w.open(w.url + "#locks")
+	w.click(".views a", "Locks")
 	w.shows(".card li.held", "adds a column")
 	w.shows(".card li:not(.held)", "waits for it")
 	if err := held.Release(ctx); err != nil {
@@ -400,17 +427,22 @@ func (w *world) locks() {
 		w.t.Error(err)
 	}
 	w.lacks(".card", "Release") // the holder is alive
+}
 
-	// A kept lock never expires, so its waiter needs a person.
+// keptLock releases a lock that never expires, and whose waiter therefore needs a person.
+func (w *world) keptLock() {
+	ctx := w.t.Context()
+	s := w.session()
+	got := make(chan error, 1)
 	keeper := w.session()
-	_, err = lock.Acquire(ctx, keeper, "deploy")
+	_, err := lock.Acquire(ctx, keeper, "deploy")
 	w.check(err)
 	w.check(keeper.Keep(ctx))
 	go func() {
 		_, err := lock.Acquire(ctx, s, "deploy")
 		got <- err
 	}()
-	w.open(w.url)
+	w.open(w.url + "#/")
 	w.shows(".problem", "The lock deploy blocks 1 program")
 	w.click(".problem button", "Release the lock")
 	w.click("dialog button.main", "Release")

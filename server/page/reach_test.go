@@ -3,22 +3,19 @@ package page_test
 import (
 	"fmt"
 	"slices"
-	"testing"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/boot"
 )
 
-// TestUndoBehindBusyDirectory deletes many settings at one rev, and then fills the history
+// undoBehindBusyDirectory deletes many settings at one rev, and then fills the history
 // from another directory. The page must still show the settings, and undo the rev in one step.
-func TestUndoBehindBusyDirectory(t *testing.T) {
-	need.NoRace(t, "the browser is another process")
-	b := openBrowser(t)
+func (w *world) undoBehindBusyDirectory() {
+	t := w.t
 	c := doozertest.Start(t, doozertest.Options{Configure: func(cfg *boot.Config) { cfg.History = 20 }})
-	w := newWorld(b, c)
+	w = newWorld(w.browser, c)
 	db := c.Client()
 	var sets, dels []client.Op
 	for i := range 10_001 {
@@ -49,13 +46,12 @@ func TestUndoBehindBusyDirectory(t *testing.T) {
 	}
 }
 
-// TestRestoreBesideBusyFile goes to a time that a counter no longer reaches. The page must name
+// restoreBesideBusyFile goes to a time that a counter no longer reaches. The page must name
 // the counter, and restore the other files of its directory only on request.
-func TestRestoreBesideBusyFile(t *testing.T) {
-	need.NoRace(t, "the browser is another process")
-	b := openBrowser(t)
+func (w *world) restoreBesideBusyFile() {
+	t := w.t
 	c := doozertest.Start(t, doozertest.Options{Configure: func(cfg *boot.Config) { cfg.History = 60 }})
-	w := newWorld(b, c)
+	w = newWorld(w.browser, c)
 	db := c.Client()
 	w.set("/app/counter", "0")
 	w.set("/app/db/limit", "10")

@@ -61,6 +61,7 @@ func (a *address) serve(dir string) {
 // replaces the watched store. The new store has already used all revs that the
 // browser has seen.
 func TestEventSource(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile("../../docs/http.md")
 	if err != nil {
 		t.Fatal(err)
@@ -96,6 +97,7 @@ func TestEventSource(t *testing.T) {
 // replacement has already used all revs that the page has seen. The second one has
 // not reached them yet.
 func TestPageAtOtherStore(t *testing.T) {
+	t.Parallel()
 	b := openBrowser(t)
 	old := newStore(t, 1, "/app/old", "/app/both")
 	next := newStore(t, 50, "/app/new", "/app/both")

@@ -16,13 +16,13 @@ import (
 	"github.com/doozer-store/doozer/server/access"
 )
 
-// team is a secured cluster of three nodes. Ann uses its page, and Bob its HTTP API.
+// team is a secured cluster. Ann uses its page, and Bob its HTTP API.
 // Their tokens are their names.
 type team struct {
 	*world
-	nodes []*doozertest.Node
-	began time.Time // when Ann opened the page
-	admin string    // key file
+	members []*doozertest.Node
+	began   time.Time // when Ann opened the page
+	admin   string    // key file
 }
 
 const config = "listen: \":8080\"\nworkers: 12\ntimeout: 30s\n\n# Connections to the database\ndatabase:\n  host: db1.internal\n  pool: 40\n"
@@ -31,7 +31,8 @@ const config = "listen: \":8080\"\nworkers: 12\ntimeout: 30s\n\n# Connections to
 // overview, and takes at most five clicks.
 func TestStories(t *testing.T) {
 	need.NoRace(t, "the browser is another process")
-	m := newTeam(t)
+	t.Parallel() // it mostly waits for timeouts
+	m := newTeam(openBrowser(t), doozertest.Options{Nodes: 3, Keys: true})
 	for _, story := range []struct {
 		name string
 		run  func(*team)
@@ -43,27 +44,23 @@ func TestStories(t *testing.T) {
 		{"free a forged lock", (*team).forgedLock},
 		{"see a dead node", (*team).deadNode},
 	} {
-		t.Run(story.name, func(t *testing.T) {
-			outer := m.t
-			m.t = t
-			defer func() { m.t = outer }()
+		m.run(story.name, func() {
 			story.run(m)
-			t.Logf("%d clicks, %v", m.clicks, time.Since(m.began).Round(10*time.Millisecond))
+			m.t.Logf("%d clicks, %v", m.clicks, time.Since(m.began).Round(10*time.Millisecond))
 			if m.clicks > 5 {
-				t.Errorf("the story takes %d clicks", m.clicks)
+				m.t.Errorf("the story takes %d clicks", m.clicks)
 			}
 		})
 	}
 }
 
-func newTeam(t *testing.T) *team {
-	b := openBrowser(t)
-	c := doozertest.Start(t, doozertest.Options{Nodes: 3, Keys: true})
-	m := &team{world: newWorld(b, c), nodes: c.Nodes(), admin: c.KeyFile()}
+func newTeam(b *browser, options doozertest.Options) *team {
+	c := doozertest.Start(b.t, options)
+	m := &team{world: newWorld(b, c), members: c.Nodes(), admin: c.KeyFile()}
 	for _, name := range []string{"ann", "bob"} {
 		m.set("/ctl/access/"+name, "write /**\ntoken "+access.HashToken(name)+"\n")
 	}
-	m.nodes[0].WaitReady() // it has the rules now
+	m.members[0].WaitReady() // it has the rules now
 	m.write("ann", "first version", object{"set": "/app/web/config.yaml", "value": config})
 	return m
 }
@@ -116,8 +113,7 @@ func (m *team) deletedDirectory() {
 		dels = append(dels, object{"del": "/app/payments/" + name})
 	}
 	m.write("ann", "payment providers", sets...)
-	m.write("bob", "clean up", dels[:1]...)
-	m.write("bob", "clean up", dels[1:]...)
+	m.write("bob", "clean up", dels...)
 	m.begin()
 	m.click(".change:first-child p a", "/app/payments")
 	m.shows(".missing", "bob deleted this directory")
@@ -195,7 +191,7 @@ func (m *team) forgedLock() {
 }
 
 func (m *team) deadNode() {
-	m.nodes[2].Stop()
+	m.members[2].Stop()
 	m.begin()
 	m.shows(".problem", "Node c is down", "stops if another node fails", "Start doozerd on 127.", "doozerd init --add c=NEW_HOST")
 	m.shows(".verdict", "2 of 3 nodes are up")

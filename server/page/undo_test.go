@@ -52,7 +52,7 @@ func (w *world) undo() {
 	w.shows(".diff .less", "x: 1", "old")
 	w.shows(".diff .more", "x: 2", "new")
 	w.click("button", "Undo this")
-	w.shows("dialog", "That change stays", "That will be undone too", "comes back", "will be deleted")
+	w.shows("dialog", "That change stays", "/undo/b will be overwritten", "comes back", "will be deleted")
 
 	w.until("document.activeElement.matches('dialog button.quiet')") // Enter must not lose a change
 	w.do("document.querySelector('dialog input').focus()")
@@ -184,7 +184,7 @@ func (w *world) directory() {
 	w.shows(".change", "/dir/later")
 	w.press("Enter")
 	w.click("button", "Restore this directory")
-	w.shows("dialog", "new → old", "and 81 more files")
+	w.shows("dialog", "new → old", "Show 81 more files")
 	w.click("dialog button.main", "Restore")
 	w.shows(".toast", "/dir is restored")
 	w.expectFile("/dir/f000", "old")

@@ -4,21 +4,18 @@ import (
 	"fmt"
 	"os/exec"
 	"strings"
-	"testing"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
-// TestUndoLikeTheVerb checks that the button and "doozer undo" have the same result. The button is
+// undoLikeTheVerb checks that the button and "doozer undo" have the same result. The button is
 // in the list of /u, which doesn't show the other files of a change.
-func TestUndoLikeTheVerb(t *testing.T) {
-	need.NoRace(t, "the browser is another process")
-	b := openBrowser(t)
+func (w *world) undoLikeTheVerb() {
+	t := w.t
 	c := doozertest.Start(t, doozertest.Options{})
-	w := newWorld(b, c)
+	w = newWorld(w.browser, c)
 	doozer := programs.Doozer(t)
 	w.set("/u/a", "")
 	w.open(w.url + "#/u?tab=changes")
@@ -45,7 +42,7 @@ func TestUndoLikeTheVerb(t *testing.T) {
 			"button": func(rev int64) {
 				w.click(fmt.Sprintf(`.change[data-key="%d"] button`, rev), "Undo")
 				w.shows("dialog .step", "/u/")
-				w.until(fmt.Sprint("document.querySelector('dialog').textContent.includes('undone too') === ", tt.overwrites))
+				w.until(fmt.Sprint("document.querySelector('dialog').textContent.includes('later change') === ", tt.overwrites))
 				w.click("dialog button.main", "Undo")
 				w.until("!document.querySelector('dialog[open]')")
 			},

@@ -38,6 +38,15 @@ func (w *world) writeGroup(session string, change func(*redisGroup)) {
 	w.txn("", ops...)
 }
 
+// redis shows a healthy group.
+func (w *world) redis() {
+	w.writeGroup(w.session().ID(), func(*redisGroup) {})
+	w.open(w.url + "#/")
+	w.click(".views a", "Redis")
+	w.shows(".cluster header", "1 Redis group")
+	w.shows(".card", "cache", "master", "replica")
+}
+
 // redisVerdicts checks that the overview shows each problem of a Redis group.
 func (w *world) redisVerdicts() {
 	w = newWorld(w.browser, doozertest.Start(w.t, doozertest.Options{}))
@@ -66,6 +75,8 @@ func (w *world) redisVerdicts() {
 	}
 	w.writeGroup(id, func(*redisGroup) {})
 	w.shows(".verdict", "All is well")
+	w.redis()
+	w.click(".views a", "Overview")
 
 	w.set("/redis/cache/stat/c", string(failover.Stat{Session: id, Note: "can't join"}.Encode()))
 	w.set("/redis/cache/hist/5", string(failover.Hist{To: "a", Ended: 1, AcceptedLoss: true}.Encode()))
@@ -101,6 +112,8 @@ func (w *world) failedChecks() {
 
 // verdicts checks that the page says "All is well" only if it has checked everything.
 func (w *world) verdicts() {
+	const inDirectory = "// the page shows only /app"
+	defer w.do("sessionStorage.clear()")
 	for _, row := range []struct{ change, want string }{
 		{"", "All is well"},
 		{"files.ready = false", "Checking …"},
@@ -112,16 +125,19 @@ func (w *world) verdicts() {
 		{"members.push({ id: 2, connected: true, match: 9 })", "No problems found"},
 		{"files.error = { code: 'DENIED' }", "No problems found"},
 		{"feed.statusError = { code: 'DENIED' }", "No problems found"},
-		{"sessionStorage.setItem('doozer.root', '/app')", "No problems found"},
+		{inDirectory, "No problems found"},
 	} {
+		if row.change == inDirectory { // a page reads its directory when it starts
+			w.do("sessionStorage.setItem('doozer.root', '/app')")
+			w.open(w.url + "livez?again")
+			w.until("location.search === '?again'")
+		}
 		var got string
 		w.call("verdict", fmt.Sprintf(`import('/page/feed.js').then(({ feed }) => {
 			const files = { ready: true }, members = [{ id: 1, match: 9 }]
 			Object.assign(feed, { state: 'live', statusError: null, status: { id: 1, leader: 1, hash: 'ab', members } })
 			%s
-			const { title } = m.verdictOf([], [files])
-			sessionStorage.clear()
-			return title
+			return m.verdictOf([], [files]).title
 		})`, row.change), &got)
 		if got != row.want {
 			w.t.Errorf("after %q: %q, want %q", row.change, got, row.want)

@@ -40,13 +40,21 @@ func (w *world) empty() {
 	w.shows(".empty code", "doozer lock NAME -- COMMAND")
 }
 
+// registry lists an instance of the real package, and a file that readers skip.
+func (w *world) registry() {
+	_, err := registry.Join(w.t.Context(), w.session(), "web", registry.Instance{Addr: "10.0.0.7:8080", Meta: map[string]string{"zone": "a"}})
+	w.check(err)
+	w.open(w.url + "#/")
+	w.click(".views a", "Services")
+	w.shows("tr", "10.0.0.7:8080", "zone=a")
+	w.set("/service/web/static-1", `{"v":1,"addr":"10.0.0.8:8080","meta":{"weight":2}}`)
+	w.shows("tr", "10.0.0.8:8080 skipped", "Readers skip static-1, because", "web 1 instance")
+}
+
 // services checks that the page understands the files that the real packages write.
 func (w *world) services() {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	s := w.session()
-	_, err := registry.Join(ctx, s, "web", registry.Instance{Addr: "10.0.0.7:8080", Meta: map[string]string{"zone": "a"}})
-	w.check(err)
-
 	q, err := queue.Open(w.db, "mail")
 	w.check(err)
 	for range 3 {
@@ -71,14 +79,12 @@ func (w *world) services() {
 		_ = once.Every(ctx, s, "backup", time.Hour, func(context.Context, *once.Turn) error { return errors.New("disk full") })
 	})
 
-	w.open(w.url)
+	w.open(w.url + "#/")
 	w.shows(".problem", "The cron job backup failed", "The queue mail has 1 buried job", "doozer queue kick mail --count 1")
 	w.click(".views a", "Services")
-	w.shows("tr", "10.0.0.7:8080", "zone=a", "mail2001", "no paper", "backupfailed", "disk full", " min", "workers12", "shop 1 program")
+	w.shows("tr", "mail2001", "no paper", "backupfailed", "disk full", " min", "workers12", "shop 1 program")
 	w.set("/flag/workers", "many")
 	w.shows("tr", "Programs reject this value")
-	w.set("/service/web/static-1", `{"v":1,"addr":"10.0.0.8:8080","meta":{"weight":2}}`)
-	w.shows("tr", "10.0.0.8:8080 skipped", "Readers skip static-1, because", "web 1 instance")
 	w.screenshots("services")
 }
 
@@ -115,7 +121,7 @@ func (w *world) reader() {
 	w.shows(".json", `"b": 2`, `"y": 1`)
 	w.lacks(".json", `"x"`)
 
-	w.open(w.url)
+	w.open(w.url + "#/")
 	w.shows(".change", "/reader/json")
 	w.do("window.button = document.querySelector('.change button'); button.focus()")
 	w.set("/reader/other", "1")
@@ -165,19 +171,19 @@ func (w *world) timeBar() {
 func (w *world) commands() {
 	search := func(text, result string) {
 		w.t.Helper()
-		w.must("Input.dispatchKeyEvent", object{"type": "keyDown", "key": "k", "modifiers": 2}, nil) // with Ctrl
-		w.typeText(text)
+		w.find(text)
 		w.shows(".commands > :first-child", result)
 		w.press("Enter")
 	}
 	rev := w.set("/Lost/file", "x")
 	w.txn("", client.DelOp("/Lost/file"))
-	w.open("about:blank")
-	w.open(w.url)
+	w.open(w.url + "#/")
 	w.shows(".change", "deleted /Lost/file")
 	search("CRON", "Services")
 	w.shows("h1", "Services")
-	search("lost", "Deleted in /Lost")
+	w.find("lost")
+	w.shows(".tree .row", "/Lostdeleted directory")
+	w.press("Enter")
 	w.shows(".missing", "deleted this directory")
 	search(fmt.Sprint("rev ", rev), "Show the change")
 	w.shows(".txn", "/Lost/file")

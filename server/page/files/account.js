@@ -19,6 +19,7 @@ const element = must(document.querySelector('.account'))
 export function startAccount() {
   on('state', () => feed.state !== 'connecting' && feed.state !== 'lost' && identify())
   on('login', () => (feed.expired ? askLogin() : findDialog('login')?.close()))
+  on('status', () => !known && feed.state === 'live' && identify()) // the first request may have failed
   onPlace(followLink)
   /** @type {Promise<void> | undefined} */
   let checked

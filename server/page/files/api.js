@@ -4,6 +4,7 @@
 import { base64 } from './bytes.js'
 import { credit } from './etcd.js'
 import { below, pathOfText, setClock } from './format.js'
+import { globsBelow } from './glob.js'
 import { must } from './narrow.js'
 
 /**
@@ -34,18 +35,36 @@ const pageSize = 10000 // entries per request of a list
 const answers = 12000 // milliseconds to wait for a response; a node gives up after 10 s
 const beats = 20000 // maximum silence of a watch, in milliseconds; a node sends progress every 15 s
 
-// The token and the directory that it may read are kept until the tab is closed.
+// The token and the directory that it may read are kept until the tab is closed. A page uses those
+// with which it has started, so it still works if the user cancels the reload after a change.
 const kept = sessionStorage
-const brought = /^#token=(.+)/.exec(location.hash) // a link can contain the token; remove it from the address
-if (brought) {
-  kept.setItem('doozer.token', decodeURIComponent(brought[1]))
+takeToken()
+const ownToken = kept.getItem('doozer.token')
+const ownRoot = kept.getItem('doozer.root') || '/'
+
+// takeToken moves the token of a link from the address to the storage. It reports whether there was one.
+export function takeToken() {
+  if (!location.hash.startsWith('#token=')) return false
+  // In a query, a plus would be a space.
+  const token = new URLSearchParams(location.hash.slice(1).replaceAll('+', '%2B')).get('token')
+  kept.setItem('doozer.token', must(token))
   kept.removeItem('doozer.root')
   history.replaceState(null, '', '#/')
+  return true
 }
-export const root = () => kept.getItem('doozer.root') || '/'
+
+export const root = () => ownRoot
 /** @param {string} dir */
 export const globBelow = (dir) => (dir === '/' ? '/**' : `${dir}/**`)
 export const scope = () => globBelow(root())
+
+// inScope returns globs for those matches of glob that are in the page's directory. If there can be
+// none, it returns glob itself, which the user may or may not read.
+/** @param {string} glob */
+export function inScope(glob) {
+  const globs = globsBelow(root(), glob)
+  return globs.length ? globs : [glob]
+}
 
 // topOf returns the widest directory around a path that has one history at level 3.
 /** @param {string} path */
@@ -151,8 +170,11 @@ function call(path, options) {
 /** @param {string} path @param {Options} options */
 async function send(
   path,
-  { query = {}, headers = {}, token = kept.getItem('doozer.token'), patience = new Patience(answers), ...options } = {},
+  { query = {}, headers = {}, token = ownToken, patience = new Patience(answers), ...options } = {},
 ) {
+  if (token && /[^ -~]/.test(token)) {
+    throw new Refusal(403, 'DENIED', { detail: 'The token has an invalid character, such as a curly quote.' })
+  }
   const given = Object.entries(query).flatMap(([name, value]) => (value ? [[name, String(value)]] : []))
   const signal = AbortSignal.any([patience.control.signal, visit.signal])
   const answer = await fetch(path + (given.length ? `?${new URLSearchParams(given)}` : ''), {
@@ -190,7 +212,7 @@ let proxyLogout = ''
 export const logoutURL = () => proxyLogout
 
 // hasToken reports whether the node gets a token that the user has entered.
-export const hasToken = () => !proxyLogout && Boolean(kept.getItem('doozer.token'))
+export const hasToken = () => !proxyLogout && Boolean(ownToken)
 
 // text returns the text of another page on this port, or the error message.
 /** @param {string} path @returns {Promise<string>} */
@@ -203,8 +225,24 @@ export const text = (path) =>
 /** @template T @param {string} path @param {Options} [options] @returns {Promise<T>} */
 const json = async (path, options) => (await call(path, options)).json()
 
-/** @param {Query} query @returns {Promise<RawList>} */
-const listPage = (query) => json('v1/list', { query })
+let newest = 0 // the highest rev that the node has sent
+
+// checkRev throws if the store has not reached a rev. A read at that rev would wait for it, and
+// occupy one of the browser's few connections.
+/** @param {number} rev */
+export async function checkRev(rev) {
+  if (rev > newest) await listPage({ glob: scope(), limit: 1, ...present() })
+  if (rev > newest) throw new Refusal(0, 'NO_REV', { detail: `There is no rev ${rev} yet. The newest is ${newest}.` })
+}
+
+/** @param {Query & { rev?: number }} query @returns {Promise<RawList>} */
+async function listPage(query) {
+  if (query.rev) await checkRev(query.rev)
+  /** @type {RawList} */
+  const page = await json('v1/list', { query })
+  newest = Math.max(newest, page.rev)
+  return page
+}
 
 // Without a leader, a node can't contact a majority, but it can still return its
 // own state.
@@ -409,5 +447,6 @@ function messageOf(event) {
   /** @type {RawProblem & { changes?: RawEntry[] }} */
   const data = JSON.parse(fields.data || '{}')
   if (fields.event === 'problem') throw new Refusal(data.status ?? 0, data.code ?? null, data)
+  newest = Math.max(newest, data.rev ?? 0)
   return { kind: fields.event, id: fields.id, rev: data.rev ?? 0, changes: (data.changes ?? []).map(changeOf) }
 }

@@ -70,12 +70,13 @@ export function headline({ author, changes }, { created = false, show = pathLink
   return [h('b', { title: author }, name(who(author))), ` ${verb} `, object]
 }
 
-// undoButton returns null if the user can undo nothing: live state is never restored.
+// mayUndo reports whether the user can undo a part of txn. Live state is never restored.
+/** @param {Txn} txn */
+export const mayUndo = (txn) =>
+  !place.at && txn.changes.some(({ path, message }) => byPeople(path, message) && mayWrite(path))
+
 /** @param {Txn} txn @param {string} spec @param {string} label */
-export function undoButton(txn, spec, label) {
-  const possible = !place.at && txn.changes.some(({ path, message }) => byPeople(path, message) && mayWrite(path))
-  return possible ? h(spec, { onclick: () => askUndo(txn) }, label) : null
-}
+export const undoButton = (txn, spec, label) => mayUndo(txn) && h(spec, { onclick: () => askUndo(txn) }, label)
 
 // card returns the card of a transaction. repeats is the number of similar ones
 // before it that have no card.

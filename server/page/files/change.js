@@ -3,7 +3,7 @@
 import * as api from './api.js'
 import { avatar, headline, undoButton } from './cards.js'
 import { diffView } from './diffview.js'
-import { fill, h, prose } from './dom.js'
+import { fill, h, patch, prose } from './dom.js'
 import { on } from './feed.js'
 import { clock, count, stamp } from './format.js'
 import { asFailure } from './narrow.js'
@@ -27,6 +27,9 @@ export async function txnAt(rev) {
 /** @returns {View} */
 export function changeView() {
   const element = h('section.cluster.narrow')
+  const head = h('header.txn')
+  /** @type {Txn | null} */
+  let shown = null
   let failed = false
 
   async function show() {
@@ -36,7 +39,8 @@ export function changeView() {
     if (place.rev !== rev) return
     const found = result && 'changes' in result
     failed = !found
-    if (found) return fill(element, content(result))
+    shown = found ? result : null
+    if (found) return fill(element, fill(head, header(result)), differences(result))
     const why = !result
       ? 'It does not exist, or this token may not read its files.'
       : result.code === 'TOO_LATE'
@@ -44,36 +48,35 @@ export function changeView() {
         : result.message
     fill(element, emptyView(`There is no change with rev ${rev}`, why))
   }
+  on('rights', () => shown && patch(head, header(shown)))
   on('reset', () => element.isConnected && failed && show())
   on('store', () => element.isConnected && go({ view: 'overview' }, { replace: true })) // the rev has another meaning now
   return { element, show, moved: (before) => (place.rev !== before.rev || place.at !== before.at) && show() }
 }
 
 /** @param {Txn} txn */
-function content(txn) {
-  return [
+const header = (txn) => [
+  avatar(txn.author),
+  h(
+    'div',
+    null,
+    h('h1', null, headline(txn)),
+    txn.reason && prose(txn.reason, 'p.message'),
     h(
-      'header.txn',
+      'p.dim.number',
       null,
-      avatar(txn.author),
-      h(
-        'div',
-        null,
-        h('h1', null, headline(txn)),
-        txn.reason && prose(txn.reason, 'p.message'),
-        h(
-          'p.dim.number',
-          null,
-          h('time', { datetime: txn.time, title: stamp(txn.time) }, clock(txn.time)),
-          ` · rev ${txn.rev}`,
-        ),
-      ),
-      h('div.buttons', null, copyButton(location.href, 'Copy link'), undoButton(txn, 'button.main', 'Undo this')),
+      h('time', { datetime: txn.time, title: stamp(txn.time) }, clock(txn.time)),
+      ` · rev ${txn.rev}`,
     ),
-    txn.changes.slice(0, mostShown).map(difference),
-    txn.changes.length > mostShown && h('p.dim', null, `and ${count(txn.changes.length - mostShown, 'more file')}`),
-  ]
-}
+  ),
+  h('div.buttons', null, copyButton(location.href, 'Copy link'), undoButton(txn, 'button.main', 'Undo this')),
+]
+
+/** @param {Txn} txn */
+const differences = ({ changes }) => [
+  changes.slice(0, mostShown).map(difference),
+  changes.length > mostShown && h('p.dim', null, `and ${count(changes.length - mostShown, 'more file')}`),
+]
 
 /** @param {Change} change */
 function difference(change) {

@@ -21,7 +21,7 @@ export class Collection {
    * @param {{ values?: boolean, most?: number, optional?: boolean, keep?: (file: Entry) => boolean }} options
    */
   constructor(glob, { values = true, most = 20000, optional = false, keep = () => true } = {}) {
-    this.glob = glob
+    this.glob = api.inScope(glob)[0] // only a ** within a glob makes several
     this.values = values
     this.most = most
     this.optional = optional

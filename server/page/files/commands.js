@@ -1,23 +1,18 @@
-// The results of the search that are not files: views, times, actions and deleted files.
+// The results of the search that are not files: views, times and actions.
 
 import * as api from './api.js'
-import { bytesOf } from './bytes.js'
+import { mayUndo } from './cards.js'
 import { askPath, askToken, showKeys } from './dialogs.js'
 import { query } from './dom.js'
-import { keyOf, spoken } from './etcd.js'
 import { clock } from './format.js'
 import { people } from './journal.js'
-import { pathName } from './paths.js'
 import { go, place, titles } from './place.js'
+import { mayWrite } from './rights.js'
 import { travel } from './time.js'
 import { askUndo } from './undo.js'
 import { parseWhen } from './when.js'
 
-/** @import { Child } from '../types/elements.js' */
-
-/** @typedef {{ icon: string, label: Child, topics?: string, deleted?: boolean, run: () => void }} Command */
-
-const mostDeleted = 3
+/** @typedef {{ icon: string, label: string, topics?: string, run: () => void }} Command */
 
 // topics has other words for each view.
 /** @type {Record<string, string>} */
@@ -50,7 +45,7 @@ export function commandsFor(text) {
     topics: topics[view],
     run: () => go({ view }),
   }))
-  return [...times(text), ...[...views, ...actions()].filter(matches), ...deleted(text.toLowerCase())]
+  return [...times(text), ...[...views, ...actions()].filter(matches)]
 }
 
 /** @param {string} text */
@@ -75,44 +70,16 @@ function actions() {
     return element && { icon: 'file', label, run: () => element.click() }
   }
   return [
-    { icon: 'plus', label: 'New file', topics: 'create add', run: askPath },
+    mayWrite(api.root(), true) && { icon: 'plus', label: 'New file', topics: 'create add', run: askPath },
     button('.edit', 'Edit this file'),
     button('.export', 'Export this directory'),
     button('.danger:not(.whole)', 'Delete this file'),
     button('.danger.whole', 'Delete this directory'),
     button('.restore', 'Restore what is shown'),
-    last && !place.at && { icon: 'undo', label: 'Undo the last change', topics: 'revert', run: () => askUndo(last) },
+    last &&
+      mayUndo(last) && { icon: 'undo', label: 'Undo the last change', topics: 'revert', run: () => askUndo(last) },
     place.at && { icon: 'clock', label: 'Back to now', run: () => go({ at: 0 }) },
     api.hasToken() && { icon: 'locks', label: 'Use another token', run: askToken },
     { icon: 'keys', label: 'Keyboard shortcuts', topics: 'keys help', run: showKeys },
   ].filter((command) => !!command)
-}
-
-// deleted finds deleted files whose path contains text. If the text is in the name of
-// a directory, the result is that directory, except for etcd keys.
-/** @param {string} text */
-function deleted(text) {
-  /** @type {Set<string>} */
-  const seen = new Set()
-  /** @type {Map<string, boolean>} */
-  const found = new Map()
-  for (
-    let i = people.txns.length - 1;
-    i >= 0 && found.size < mostDeleted && bytesOf(text).length > 2 && !place.at;
-    i--
-  ) {
-    for (const { path, del } of people.txns[i].changes) {
-      const start = spoken(path).toLowerCase().lastIndexOf(text)
-      if (start < 0 || seen.has(path)) continue
-      seen.add(path)
-      const end = keyOf(path) ? -1 : path.indexOf('/', start + text.length - 1)
-      if (del) found.set(end > 0 ? path.slice(0, end) : path, end > 0)
-    }
-  }
-  return [...found].slice(0, mostDeleted).map(([path, dir]) => ({
-    icon: 'undo',
-    deleted: true,
-    label: [dir ? 'Deleted in ' : 'Deleted: ', pathName(path, dir)],
-    run: () => go({ path }),
-  }))
 }

@@ -5,27 +5,36 @@ import { diffView } from './diffview.js'
 import { h, name, prose } from './dom.js'
 import { who } from './format.js'
 import { mergeValues } from './merge.js'
-import { must } from './narrow.js'
 import { summarize, summaryView } from './summary.js'
 
 /** @import { Bytes, StoredFile } from '../types/api.js' */
 /** @import { Child } from '../types/elements.js' */
 
+const rows = 6 // of a summary
+
+// changeView shows a summary, or the lines if that would hide a value. The editor shows them anyway.
+/** @param {Bytes | undefined} base @param {Bytes} bytes */
+function changeView(base, bytes) {
+  const summary = summarize(base, bytes)
+  const complete = typeof summary !== 'string' && summary.length <= rows && !summary.some((row) => row.hidden)
+  return complete ? summaryView(summary, rows) : diffView(base, bytes)
+}
+
 // conflictView compares the value mine with the file theirs, which is null if it was
-// deleted. base is the value that the user started with. edit is false if the user
-// can't edit the value as text.
+// deleted. base is the value that the user started with, and authors have changed it since.
+// edit is false if the user can't edit the value as text.
 /**
- * @param {{ base?: Bytes, mine: Bytes, theirs: StoredFile | null }} versions
+ * @param {{ base?: Bytes, mine: Bytes, theirs: StoredFile | null, authors: string[] }} versions
  * @param {{ save: (bytes: Bytes) => void, discard: () => void, edit: false | ((text?: string) => void) }} actions
  */
-export function conflictView({ base, mine, theirs }, { save, discard, edit }) {
+export function conflictView({ base, mine, theirs, authors }, { save, discard, edit }) {
   const merged = theirs && mergeValues(base, mine, theirs.bytes)
-  const author = () => name(who(must(theirs).author))
+  const author = () => [...new Set(authors.map(who))].map((author, i) => [i > 0 && ' and ', name(author)])
   /** @param {string} spec @param {string} label @param {() => void} onclick */
   const button = (spec, label, onclick) => h(spec, { type: 'button', onclick }, label)
   /** @param {Child} title @param {Bytes} bytes @param {string} [message] */
   const side = (title, bytes, message) =>
-    h('div', null, h('h3', null, title), message && prose(message, 'p.message'), summaryView(summarize(base, bytes), 6))
+    h('div', null, h('h3', null, title), message && prose(message, 'p.message'), changeView(base, bytes))
   return h(
     'div.conflict',
     { tabindex: -1 },

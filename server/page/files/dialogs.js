@@ -1,18 +1,34 @@
 // The dialogs. Each is created when it opens, and removed when it closes.
 
 import * as api from './api.js'
-import { h } from './dom.js'
+import { closest, h } from './dom.js'
 import { fileOfKey, keyOf } from './etcd.js'
 import { feed, on } from './feed.js'
+import { count, number, pathOfText } from './format.js'
+import { isGlob } from './glob.js'
 import { asFailure, must } from './narrow.js'
 import { go, place, titles } from './place.js'
+import { mayWrite } from './rights.js'
 
 /** @import { Child, Props } from '../types/elements.js' */
 
 /** @typedef {Record<string, string>} Fields */
 
-// ask shows a form. It closes when submit succeeds. Otherwise it stays open and
-// shows the error.
+const moreRows = 5000 // that one click adds to a long list
+
+// The first click of a double click can put another button under the pointer, or give it another meaning.
+addEventListener(
+  'click',
+  (e) => {
+    if (e.detail < 2 || !closest(e, 'dialog button, .editor button')) return
+    e.preventDefault()
+    e.stopPropagation()
+  },
+  { capture: true },
+)
+
+// ask shows a form. It closes when submit succeeds. Otherwise it stays open and shows the error.
+// A click beside it doesn't close it, because that would lose what the user has typed.
 /**
  * @param {{ title: Child, body: Child, action?: string | false, kind?: string,
  *   submit?: (data: Fields) => unknown }} question
@@ -33,15 +49,7 @@ export function ask({ title, body, action, kind = '', submit }) {
     ),
   )
   /** @type {HTMLDialogElement} */
-  const dialog = h(
-    'dialog',
-    {
-      'aria-labelledby': 'question',
-      onclose: () => dialog.remove(),
-      onclick: (e) => e.target === dialog && dialog.close(),
-    },
-    form,
-  )
+  const dialog = h('dialog', { 'aria-labelledby': 'question', onclose: () => dialog.remove() }, form)
   let sending = false
   /** @param {Event} e */
   async function send(e) {
@@ -67,6 +75,24 @@ export function ask({ title, body, action, kind = '', submit }) {
 /** @param {HTMLDialogElement} dialog @returns {HTMLButtonElement} */
 export const mainButton = (dialog) => must(dialog.querySelector('button.main'))
 
+// longList shows the rows of the first files, and a button for the others.
+/** @template T @param {T[]} files @param {(file: T) => HTMLElement} rowOf @param {number} first */
+export function longList(files, rowOf, first) {
+  const more = h('button.small.more-rows', { type: 'button', onclick: () => add(moreRows) })
+  const list = h('div.rows', null, more)
+  let shown = 0
+  /** @param {number} n */
+  function add(n) {
+    more.before(...files.slice(shown, shown + n).map(rowOf))
+    shown += n
+    const rest = files.length - shown
+    more.hidden = rest <= 0
+    more.textContent = `Show ${rest > moreRows ? `${number(moreRows)} of ` : ''}${count(rest, 'more file')}`
+  }
+  add(first)
+  return files.length > 0 && list
+}
+
 /** @param {string} label @param {Props} props */
 export const field = (label, props) =>
   h(
@@ -91,7 +117,7 @@ export function askPath() {
       field('Path', { name: 'path', value: dir, required: true, pattern: '/.+' }),
     ],
     action: 'Next',
-    submit: async (data) => go({ path: data.path, tab: 'edit', at: 0, find: '' }),
+    submit: (data) => editNew(pathOfText(data.path)),
   })
 }
 
@@ -103,8 +129,17 @@ function askKey(sibling) {
     title: 'New etcd key',
     body: field('Key', { name: 'key', value: typable ? prefix : '', required: true }),
     action: 'Next',
-    submit: async (data) => go({ path: fileOfKey(data.key), tab: 'edit', at: 0, find: '' }),
+    submit: (data) => editNew(fileOfKey(data.key)),
   })
+}
+
+// editNew opens the editor, or throws why the user can't create a file at path.
+/** @param {string} path */
+async function editNew(path) {
+  if (isGlob(path)) throw new Error('A path can’t contain * or ?.')
+  if (await api.anyFile(api.globBelow(path), 0)) throw new Error(`${path} is a directory. Add the name of a file.`)
+  if (!mayWrite(path)) throw new Error(`You may not write ${path}.`)
+  go({ path, tab: 'edit', at: 0, find: '' })
 }
 
 // askToken asks for a token. It reloads the page after the token was accepted.

@@ -2,12 +2,13 @@
 
 import * as api from './api.js'
 import { base64, utf8Of } from './bytes.js'
-import { ask, field, mainButton } from './dialogs.js'
+import { ask, field, longList, mainButton } from './dialogs.js'
 import { fill, h } from './dom.js'
 import { base, count, number, size, word } from './format.js'
 import { byPeople, isLive } from './livestate.js'
 import { asFailure, must } from './narrow.js'
 import { nameBelow, pathName } from './paths.js'
+import { mayWrite } from './rights.js'
 import { toast } from './toast.js'
 import { offerUndo } from './undo.js'
 
@@ -18,7 +19,7 @@ import { offerUndo } from './undo.js'
 const mostFiles = 65535 // as in one transaction
 const mostBytes = 64 << 20 // of the values in an export, which the browser holds in memory
 
-const listed = 8 // files that the question before a deletion names
+const listed = 8 // files that the question before a deletion names at first
 const downloadTime = 60000 // milliseconds in which the browser must begin to save an export
 
 /** @typedef {{ rev: number, files: Entry[] }} Listing */
@@ -115,6 +116,8 @@ export function askDeleteDir(dir) {
     try {
       shown = await listAll(dir, 0)
       if (!shown) throw tooLarge(dir)
+      const forbidden = shown.files.find((file) => !mayWrite(file.path))
+      if (forbidden) throw new Error(`You may not delete ${forbidden.path}.`)
       fill(preview, doomedView(dir, shown.files))
       button.textContent = `Delete ${count(shown.files.length, 'file')}`
       button.disabled = !shown.files.length
@@ -146,10 +149,9 @@ const tooLarge = (dir) => new Error(`One transaction can’t delete so many file
 function doomedView(dir, files) {
   if (!files.length) return h('p', null, 'There are no files here.')
   const live = files.filter((file) => !byPeople(file.path, file.message)).length
-  const names = files.slice(0, listed).map((file) => h('li.mono', null, nameBelow(dir, file.path)))
   return [
     h('p', null, `It has ${count(files.length, 'file')}:`),
-    h('ul', null, names, files.length > listed && h('li.dim', null, `and ${number(files.length - listed)} more`)),
+    longList(files, (file) => h('div.mono', null, nameBelow(dir, file.path)), listed),
     live
       ? h(
           'p.note.past',

@@ -1,13 +1,14 @@
-// The entries of a directory as a table, with the beginning of each value. It holds one page of
-// entries and reads no large values, so all directories cost about the same.
+// The entries of a directory, or the matches of a glob, as a table with the beginning of each value.
+// It holds one page of entries and reads no large values, so all directories cost about the same.
 
 import * as api from './api.js'
 import { textOf } from './bytes.js'
 import { h, icon, name, paced, patch } from './dom.js'
 import { spoken } from './etcd.js'
-import { below, clock, count, number, roughlyAgo, size, stamp, who } from './format.js'
+import { clock, count, number, roughlyAgo, size, stamp, who } from './format.js'
+import { isGlob, matcher } from './glob.js'
 import { must } from './narrow.js'
-import { baseName } from './paths.js'
+import { baseName, pathName } from './paths.js'
 import { link, place } from './place.js'
 import { secret } from './summary.js'
 import { version } from './versions.js'
@@ -21,11 +22,13 @@ const fewReads = 8 // values; for more, one list is faster than a request for ea
 
 export class Entries {
   /**
-   * @param {string} dir
+   * @param {string} path a directory or a glob
    * @param {number} at a past rev, or 0 for the current one
    */
-  constructor(dir, at) {
-    this.dir = dir
+  constructor(path, at) {
+    const globs = api.inScope(path)
+    this.query = isGlob(path) ? { glob: globs.length > 1 ? path : globs[0] } : { dir: path }
+    this.concerns = matcher(this.query.glob ?? api.globBelow(path))
     this.at = at
     /** @type {Entry[] | null} */
     this.files = null
@@ -44,7 +47,7 @@ export class Entries {
 
   /** @param {{ path: string }} change */
   apply(change) {
-    if (below(this.dir, change.path)) this.refresh()
+    if (this.concerns(change.path)) this.refresh()
   }
 
   /** load reads the selected page. Only one read runs at a time. */
@@ -71,7 +74,7 @@ export class Entries {
   async read(after) {
     /** @param {boolean} values */
     const list = async (values) => {
-      const { value } = await api.list({ dir: this.dir, at: this.at, after, values, limit: perPage }).next()
+      const { value } = await api.list({ ...this.query, at: this.at, after, values, limit: perPage }).next()
       const { files, last } = must(value)
       return { files, more: !last, error: null }
     }
@@ -103,7 +106,16 @@ export class Entries {
     patch(
       this.element,
       this.pager(files),
-      h('table.list', null, h('thead', null, h('tr', null, titles)), h('tbody', null, files.map(row))),
+      h(
+        'table.list',
+        null,
+        h('thead', null, h('tr', null, titles)),
+        h(
+          'tbody',
+          null,
+          files.map((file) => row(file, this.query.glob ? pathName : baseName)),
+        ),
+      ),
     )
   }
 
@@ -128,13 +140,13 @@ export class Entries {
 /** @param {Entry} file */
 const isLarge = (file) => !file.dir && file.len > largest
 
-/** @param {Entry} file */
-function row(file) {
+/** @param {Entry} file @param {typeof baseName} nameOf */
+function row(file, nameOf) {
   const { path, dir, rev, time, author } = file
   return h(
     'tr',
     { 'data-key': path },
-    h('td', null, h('a.entry', { href: link({ path }) }, icon(dir ? 'files' : 'file'), baseName(path, dir))),
+    h('td', null, h('a.entry', { href: link({ path }) }, icon(dir ? 'files' : 'file'), nameOf(path, dir))),
     h('td', null, valueView(file)),
     h(
       'td.dim',

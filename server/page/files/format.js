@@ -1,5 +1,7 @@
 // Readable numbers, sizes, times and paths.
 
+import { isGlob } from './glob.js'
+
 let ahead = 0 // the node's clock minus this machine's clock, in milliseconds
 
 // setClock reads the node's time from the Date header of a response, which is in
@@ -89,15 +91,14 @@ export const parent = (path) => path.slice(0, path.lastIndexOf('/')) || '/'
 /** @param {string} path */
 export const base = (path) => path.slice(path.lastIndexOf('/') + 1)
 
-// pathOfText returns the path that a user has typed. As on the command line, /app/ and /app/** are
-// the directory /app.
+// pathOfText returns the path or glob that a user has typed. As on the command line, /app/ and
+// /app/** are the directory /app.
 /** @param {string} text */
-export const pathOfText = (text) =>
-  `/${text
-    .replace(/\/\*\*$/, '')
-    .split('/')
-    .filter(Boolean)
-    .join('/')}`
+export function pathOfText(text) {
+  const stem = text.replace(/\/(\*\*)?$/, '')
+  const path = `/${stem.split('/').filter(Boolean).join('/')}`
+  return isGlob(path) && stem !== text ? `${path}/**` : path
+}
 
 /** @param {string} dir @param {string} path */
 export const below = (dir, path) => dir === '/' || path.startsWith(`${dir}/`)

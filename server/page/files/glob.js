@@ -6,20 +6,37 @@
 /** @param {string} glob @returns {(path: string) => boolean} */
 export function matcher(glob) {
   const parts = parse(glob)
-  return (path) => {
-    /** @type {Set<number>} */
-    let at = new Set()
-    enter(parts, 0, at)
-    for (const c of path) {
-      /** @type {Set<number>} */
-      const next = new Set()
-      for (const i of at) step(parts, i, c, next)
-      if (!next.size) return false
-      at = next
-    }
-    return at.has(parts.length)
-  }
+  return (path) => placesAfter(parts, path).has(parts.length)
 }
+
+// globsBelow returns globs that together match exactly those files below dir that glob matches.
+/** @param {string} dir @param {string} glob */
+export function globsBelow(dir, glob) {
+  const parts = parse(glob)
+  const prefix = dir === '/' ? dir : `${dir}/`
+  const places = placesAfter(parts, prefix)
+  const implied = (/** @type {number} */ i) => places.has(i - 1) && parts[i - 1][0] === '*'
+  return [...places].filter((i) => i < parts.length && !implied(i)).map((i) => prefix + parts.slice(i).join(''))
+}
+
+// placesAfter returns the positions in a glob at which a match can continue after text.
+/** @param {string[]} parts @param {string} text */
+function placesAfter(parts, text) {
+  /** @type {Set<number>} */
+  let places = new Set()
+  enter(parts, 0, places)
+  for (const c of text) {
+    /** @type {Set<number>} */
+    const next = new Set()
+    for (const i of places) step(parts, i, c, next)
+    places = next
+    if (!places.size) break
+  }
+  return places
+}
+
+/** @param {string} text */
+export const isGlob = (text) => /[*?]/.test(text)
 
 /** @param {string} glob */
 function parse(glob) {
@@ -48,8 +65,8 @@ function step(parts, i, c, next) {
 export function globOf(text) {
   text = text.trim()
   if (text === '') return ''
-  if (!text.startsWith('/')) return /[*?]/.test(text) ? `/**${text}` : `/**${text}**`
-  return /[*?]/.test(text) ? text : `${text}**`
+  if (!text.startsWith('/')) return isGlob(text) ? `/**${text}` : `/**${text}**`
+  return isGlob(text) ? text : `${text}**`
 }
 
 const byFrequency = 'etaoinsrcldpmuhgfbvwykxjqz'

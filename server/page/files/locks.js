@@ -7,6 +7,7 @@ import { h, icon, name, prose } from './dom.js'
 import { clock, count, now, span, stamp } from './format.js'
 import { gone, linesOf } from './lines.js'
 import { link, place } from './place.js'
+import { mayWrite } from './rights.js'
 import { toast } from './toast.js'
 import { emptyView, heading, problems, view } from './view.js'
 
@@ -118,6 +119,8 @@ function row(line, p, known) {
 
 /** @param {Line} line @param {Position} holder */
 export const releaseButton = (line, holder) =>
+  mayWrite(holder.path) &&
+  (!holder.ownsSession || mayWrite(holder.session)) &&
   h('button.small', { onclick: () => askRelease(line, holder) }, 'Release the lock')
 
 // askRelease deletes a holder's entry and its own session. The write fails if the session

@@ -34,7 +34,7 @@ function revealWhenUsed(tab, globs) {
     if (used) tab.hidden = false
   }
   const look = async () => {
-    for (const glob of globs) if (tab.hidden) reveal(await api.anyFile(glob, place.at))
+    for (const glob of globs.flatMap(api.inScope)) if (tab.hidden) reveal(await api.anyFile(glob, place.at))
   }
   on('change', ({ path, del }) => tab.hidden && !del && reveal(matchers.some((matches) => matches(path))))
   on('state', () => feed.state === 'live' && look())

@@ -1,4 +1,4 @@
-// The pane shows the selected file, or the entries or changes of the selected directory.
+// The pane shows the selected file, the entries or changes of a directory, or the matches of a glob.
 
 import * as api from './api.js'
 import { Changes } from './changes.js'
@@ -11,8 +11,9 @@ import { keyOf } from './etcd.js'
 import { feed, on } from './feed.js'
 import { below, clock, roughlyAgo, size, stamp, who } from './format.js'
 import { gapNote } from './gaps.js'
+import { isGlob } from './glob.js'
 import { History } from './history.js'
-import { isLive, ofCluster, ofPrograms, viewOf } from './livestate.js'
+import { isLive, ofPrograms, viewOf } from './livestate.js'
 import { asFailure } from './narrow.js'
 import { nearKey, nearKeyNote } from './nearkey.js'
 import { crumbs } from './paths.js'
@@ -22,17 +23,15 @@ import { moment } from './time.js'
 import { askBack, askDelete, askRestore } from './undo.js'
 import { Value } from './value.js'
 
-/** @import { Change, Entry, Failure, Gap, StoredFile } from '../types/api.js' */
+/** @import { Change, Failure, Gap, StoredFile } from '../types/api.js' */
 /** @import { NearKey } from './nearkey.js' */
 /** @import { Place } from './place.js' */
 
 /** @typedef {{ element: HTMLElement, apply?: (change: Change) => void, load?: () => void, close?: () => void }} Part */
 /**
- * @typedef {{ path: string, file?: StoredFile, dir?: boolean, gaps?: Gap[], error?: Failure,
- *   deleted?: Change & { at: number } | null, near?: NearKey | null }} Shown
+ * @typedef {{ path: string, file?: StoredFile, dir?: boolean, glob?: boolean, gaps?: Gap[], error?: Failure,
+ *   deleted?: Change & { dir: boolean } | null, near?: NearKey | null }} Shown
  */
-
-const deletionGap = 60000 // deletions within this many milliseconds of each other belong together
 
 export class Pane {
   constructor() {
@@ -53,7 +52,7 @@ export class Pane {
       this.touched ||= below(place.path, change.path)
       const affected =
         change.path === place.path || (below(place.path, change.path) && (change.del || !this.shown?.dir))
-      if (affected && place.tab !== 'edit') this.again()
+      if (affected && !(this.part instanceof Editor)) this.again()
     })
     on('store', () => {
       this.key = ''
@@ -74,7 +73,11 @@ export class Pane {
       if (this.part instanceof Entries) this.part.draw()
     }
     on('status', redraw)
-    on('rights', redraw)
+    on('rights', () => {
+      redraw()
+      if (this.part instanceof History) this.part.load()
+      if (place.tab === 'edit') this.again()
+    })
   }
 
   /** @param {Place} before */
@@ -93,7 +96,7 @@ export class Pane {
     const asked = ++this.asked
     this.touched = false
     const shown = await inspect(place.path, place.at)
-    if (!shown.dir && !shown.deleted?.dir) shown.near = await nearKey(shown, place.at)
+    if (!shown.dir && !shown.glob && !shown.deleted?.dir) shown.near = await nearKey(shown, place.at)
     if (asked !== this.asked) return // another file was selected in the meantime
     if (this.touched && !shown.dir) this.again() // the directory may have returned during the read
     const focused = this.element.contains(document.activeElement)
@@ -103,13 +106,19 @@ export class Pane {
     if (focused && !this.element.contains(document.activeElement)) this.element.focus({ preventScroll: true }) // so that keyboard navigation continues
   }
 
+  // edits reports whether the pane shows the editor. An open one stays, whatever happens to its file.
+  /** @param {Shown} shown */
+  edits({ path, dir, glob, error }) {
+    if (place.tab !== 'edit' || place.at) return false
+    return this.key === this.keyOf('editor') || (!dir && !glob && !error && mayWrite(path))
+  }
+
   /** @param {Shown} shown */
   drawBody(shown) {
-    const { path, file, dir, deleted, error } = shown
-    if (editing() && (this.key === this.keyOf('editor') || (!dir && !error)))
-      this.use('editor', () => new Editor(path, file))
+    const { path, file, dir, glob, deleted, error } = shown
+    if (this.edits(shown)) this.use('editor', () => new Editor(path, file))
     else if (error) this.use(`error ${error.message}`, () => ({ element: h('p.note.bad', null, error.message) }))
-    else if (dir && dirTab(shown) === '') this.use('entries', () => new Entries(path, place.at))
+    else if (glob || (dir && dirTab(shown) === '')) this.use('entries', () => new Entries(path, place.at))
     else if (dir || deleted?.dir) this.use(`changes ${place.tab}`, () => new Changes(path, place.tab === 'all'))
     else if (!file || place.tab === 'history') this.use('history', () => new History(path))
     else this.use('value', () => new Value()).show(file)
@@ -136,7 +145,8 @@ export class Pane {
 
   /** @param {Shown} shown */
   drawHead(shown) {
-    const { path, file, dir, deleted, near, gaps, error } = shown
+    const { path, file, dir, glob, deleted, near, gaps, error } = shown
+    const editing = this.edits(shown)
     const view = viewOf(path)
     patch(
       this.head,
@@ -149,7 +159,7 @@ export class Pane {
           icon('back'),
         ),
         h('h1', null, crumbs(path, dir || deleted?.dir)),
-        !editing() &&
+        !editing &&
           h(
             'div.buttons',
             null,
@@ -160,7 +170,7 @@ export class Pane {
       ),
       near && nearKeyNote(path, near),
       gapNote(gaps),
-      !editing() && [
+      !editing && [
         file && [about(file), tabs(place.tab === 'history' ? place.tab : '', { '': 'Value', history: 'History' })],
         dir &&
           tabs(dirTab(shown), {
@@ -168,13 +178,11 @@ export class Pane {
             changes: ofPrograms(path) ? 'Changes' : 'Changes by people',
             all: !ofPrograms(path) && 'By people and programs',
           }),
-        !file && !dir && !error && missing(shown),
+        !file && !dir && !glob && !error && missing(shown),
       ],
     )
   }
 }
-
-const editing = () => place.tab === 'edit' && !place.at
 
 /**
  * dirTab returns the tab that a directory shows. One with gaps can't be listed.
@@ -198,10 +206,11 @@ const tabs = (current, labels) =>
     ),
   )
 
-// inspect returns what is at a path: {file}, {dir}, {error}, or {deleted} if nothing is. A
-// directory has gaps if only some of its files go back to the rev at.
+// inspect returns what is at a path: {file}, {dir}, {glob}, {error}, or {deleted} if nothing is.
+// A directory has gaps if only some of its files go back to the rev at.
 /** @param {string} path @param {number} at @returns {Promise<Shown>} */
 async function inspect(path, at) {
+  if (isGlob(path)) return { path, glob: true }
   try {
     return { path, file: await api.read(path, { at }) }
   } catch (thrown) {
@@ -222,25 +231,14 @@ async function gapsBelow(path, at) {
   return gaps.length && !file ? gaps : null
 }
 
-// deletionOf returns the last change of a missing file or directory, with the rev at
-// before its deletion. A directory may have been deleted in several steps.
+// deletionOf returns the last change of a missing file or directory.
 /** @param {string} path @param {number} to */
 async function deletionOf(path, to) {
-  const [own, inside] = await Promise.all([
-    api.log({ glob: path, to, limit: 1 }),
-    api.log({ glob: `${path}/**`, to, limit: 2500 }),
-  ])
-  const dir = (inside.at(-1)?.rev ?? 0) > (own[0]?.rev ?? 0)
-  const changes = dir ? inside : own
-  let first = changes.length - 1
-  while (changes[first - 1]?.del && Date.parse(changes[first].time) - Date.parse(changes[first - 1].time) < deletionGap)
-    first--
-  const last = changes.at(-1)
-  return last?.del ? { ...last, dir, at: changes[first].rev - 1 } : null
+  const [[own], [inside]] = await Promise.all([path, `${path}/**`].map((glob) => api.log({ glob, to, limit: 1 })))
+  const dir = (inside?.rev ?? 0) > (own?.rev ?? 0)
+  const last = dir ? inside : own
+  return last?.del ? { ...last, dir } : null
 }
-
-/** @param {string} path @param {Entry} [file] */
-const restorable = (path, file) => (file ? !isLive(file) : !ofCluster(path))
 
 /** @param {Shown} shown */
 function buttons({ path, file, dir, gaps }) {
@@ -254,12 +252,15 @@ function buttons({ path, file, dir, gaps }) {
     const restore = () => askRestore({ path, dir, at: place.at, time: moment() })
     return [
       download,
-      restorable(path, file) &&
+      !isLive(file ?? null) &&
         h('button.restore', { onclick: restore }, dir ? 'Restore this directory' : 'Restore this file'),
     ]
   }
   if (!file)
-    return [download, !ofCluster(path) && h('button.danger.whole', { onclick: () => askDeleteDir(path) }, 'Delete')]
+    return [
+      download,
+      mayWrite(`${path}/*`) && h('button.danger.whole', { onclick: () => askDeleteDir(path) }, 'Delete'),
+    ]
   return [
     h(
       'button.edit',
@@ -299,7 +300,7 @@ function missing({ path, deleted }) {
       h('p', null, place.at ? 'There was no such file at that time.' : 'There is no such file.'),
       create,
     )
-  const { dir, at, author, time, reason } = deleted
+  const { dir, author, time, reason } = deleted
   return h(
     'div.missing',
     null,
@@ -310,8 +311,6 @@ function missing({ path, deleted }) {
       reason && prose(reason, 'p.message'),
     ),
     !dir && create,
-    !ofCluster(path) &&
-      mayWrite(path, dir) &&
-      h('button.main', { onclick: () => askBack({ path, dir, at }) }, 'Bring it back'),
+    mayWrite(path, dir) && h('button.main', { onclick: () => askBack(path, deleted) }, 'Bring it back'),
   )
 }

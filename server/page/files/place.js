@@ -3,9 +3,11 @@
 //
 //	#/                                the overview
 //	#/app/config?tab=history&at=812   a file, with the tree as of rev 812
+//	#/app/*.conf                      the files that match
 //	#change/812                       the change with rev 812
 //	#locks                            another view
 
+import { takeToken } from './api.js'
 import { pathOfText } from './format.js'
 
 /** @typedef {ReturnType<typeof read>} Place */
@@ -31,7 +33,7 @@ const whole = (text) => Math.max(0, Math.trunc(Number(text)) || 0)
 export const place = read()
 
 function read() {
-  const [target, query] = location.hash.slice(1).split('?')
+  const [target, query] = location.hash.slice(1).split(/\?(?=\w+=)/) // any other ? is a wildcard
   const given = new URLSearchParams(query)
   const rev = whole(/^change\/(\d+)$/.exec(target)?.[1])
   const named = rev ? 'change' : (Object.hasOwn(titles, target) || target === 'tree') && target
@@ -94,4 +96,8 @@ function arrive() {
 /** @param {(before: Place) => void} fn */
 export const onPlace = (fn) => listeners.push(fn)
 
-addEventListener('popstate', arrive)
+addEventListener('popstate', () => {
+  const newToken = takeToken()
+  arrive()
+  if (newToken) location.reload()
+})

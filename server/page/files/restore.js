@@ -1,11 +1,11 @@
 // Plans that return files to earlier values, and their execution. A plan is a list of
 // steps {path, rev, now, bytes}: the file has the value now at rev, and gets the value
-// bytes. A missing value is a missing file. Plans omit the files of programs, and delete
-// no file that these need.
+// bytes. A missing value is a missing file. lost is the later change that a step discards.
+// Plans omit the files of programs, and delete no file that these need.
 
 import * as api from './api.js'
 import { bytesOf, same } from './bytes.js'
-import { count, number, parent, word } from './format.js'
+import { count, number, parent, who, word } from './format.js'
 import { isLive, kindOf, neededBy, ofCluster } from './livestate.js'
 import { mergeValues } from './merge.js'
 import { asFailure } from './narrow.js'
@@ -14,13 +14,14 @@ import { readerOf, sidesOf, version } from './versions.js'
 /** @import { Bytes, Change, Entry, Gap } from '../types/api.js' */
 
 /** @typedef {Entry & { del?: false } | { del: true }} Later */
-/** @typedef {{ path: string, rev: number, now?: Bytes, bytes?: Bytes, kept?: Later | null, lost?: Later }} Step */
+/** @typedef {{ path: string, rev: number, now?: Bytes, bytes?: Bytes, kept?: Later | null, lost?: Later | null }} Step */
 /** @typedef {Step[] & { skipped?: Gap[], warning?: string | false }} Plan */
 /** @typedef {{ path: string, dir?: boolean, at: number }} Target */
 
 const mostFiles = 65535 // in a plan; as many as the page deletes
 const txnLimit = { steps: 128, bytes: 6 << 20 } // of a plan that one transaction can't hold
 const mostBytes = 8 << 20 // of any transaction
+const batchGap = 60000 // most milliseconds between two transactions of one command
 
 /** @param {string} path @param {Entry | null} file @param {Bytes} [bytes] @returns {Step} */
 const stepOf = (path, file, bytes) => ({ path, rev: file?.rev ?? 0, now: file?.bytes, bytes })
@@ -71,15 +72,30 @@ export async function planPath({ path, dir, at }, partial) {
   }
   const plan = await planDir(path, at, partial)
   const file = path !== api.root() && (await version(path, 0))
-  if (file && !isLive(file)) plan.push(stepOf(path, file))
+  if (file && !isLive(file)) plan.push({ ...stepOf(path, file), lost: file })
   return plan
+}
+
+// beforeDeletion returns the rev before the command that has deleted a directory. last is its last
+// change there. Where one transaction can't delete all files, a command sends full batches first.
+/** @param {string} dir @param {Change} last @returns {Promise<number>} */
+export async function beforeDeletion(dir, last) {
+  const [previous] = await api.log({ glob: api.globBelow(dir), to: last.rev - 1, limit: 1 })
+  const alike =
+    previous?.del &&
+    who(previous.author) === who(last.author) &&
+    previous.message === last.message &&
+    Date.parse(last.time) - Date.parse(previous.time) < batchGap
+  if (!alike) return last.rev - 1
+  const txn = await api.log({ glob: api.scope(), from: previous.rev, to: previous.rev, limit: txnLimit.steps + 1 })
+  return txn.length === txnLimit.steps ? beforeDeletion(dir, previous) : last.rev - 1
 }
 
 // planFile returns the plan that gives a file the value that it had at a rev.
 /** @param {string} path @param {number} at */
 async function planFile(path, at, read = version) {
   const [then, file] = await Promise.all([read(path, at), read(path, 0)])
-  return isLive(then) || isLive(file) ? [] : allowed([stepOf(path, file, then?.bytes)])
+  return isLive(then) || isLive(file) ? [] : allowed([{ ...stepOf(path, file, then?.bytes), lost: file }])
 }
 
 // planDir returns the plan that returns a directory to its state at a rev. If some of its files

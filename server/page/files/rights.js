@@ -1,16 +1,15 @@
-// What the user may write. The page uses it only to omit buttons that the node would refuse.
+// What the user may write. The page uses it only to omit controls that the node would refuse.
+// It leaves the cluster's own files to the command line, because no glob says who may write those.
 
-import { below } from './format.js'
-import { matcher } from './glob.js'
+import { globsBelow, matcher } from './glob.js'
+import { ofCluster } from './livestate.js'
 
-/** @param {string} glob */
-const rightOf = (glob) => ({ matches: matcher(glob), stem: glob.split(/[*?]/, 1)[0] })
-
-let rights = [rightOf('/**')] // until the node has told
+/** @type {{ glob: string, matches: (path: string) => boolean }[]} */
+let rights = [] // none until the node has responded
 
 /** @param {string[]} globs */
 export function setWritable(globs) {
-  rights = globs.map(rightOf)
+  rights = globs.map((glob) => ({ glob, matches: matcher(glob) }))
 }
 
 /**
@@ -19,4 +18,4 @@ export function setWritable(globs) {
  * @param {boolean} [dir]
  */
 export const mayWrite = (path, dir) =>
-  rights.some(({ matches, stem }) => (dir ? below(path, stem) || `${path}/`.startsWith(stem) : matches(path)))
+  !ofCluster(path) && rights.some(({ glob, matches }) => (dir ? globsBelow(path, glob).length > 0 : matches(path)))

@@ -7,11 +7,13 @@ import { askPath } from './dialogs.js'
 import { closest, fill, h, icon, late, paced, patch, query, soon, tail } from './dom.js'
 import { feed, on } from './feed.js'
 import { below } from './format.js'
+import { people } from './journal.js'
 import { List } from './list.js'
 import { byPeople, ofPrograms } from './livestate.js'
 import { must } from './narrow.js'
 import { baseName, pathName } from './paths.js'
 import { go, place } from './place.js'
+import { mayWrite } from './rights.js'
 import { Found } from './search.js'
 import { Tree } from './tree.js'
 
@@ -58,6 +60,11 @@ export class Side {
       onkeydown: (e) => this.key(e),
       onclick: (e) => this.pick(this.list.rowOf(e), Boolean(closest(e, '.turn'))),
     })
+    const add = h(
+      'button.quiet.square',
+      { title: 'New file', 'aria-label': 'New file', hidden: true, onclick: askPath },
+      icon('plus'),
+    )
     this.element = h(
       'section.side',
       { 'aria-label': 'Tree' },
@@ -67,7 +74,7 @@ export class Side {
         this.input,
         icon('search'),
         h('kbd', { 'aria-hidden': 'true' }, navigator.platform.startsWith('Mac') ? '⌘ K' : 'Ctrl K'),
-        h('button.quiet.square', { title: 'New file', 'aria-label': 'New file', onclick: askPath }, icon('plus')),
+        add,
       ),
       this.commands,
       this.said,
@@ -86,6 +93,10 @@ export class Side {
       this.seek()
       this.said.hidden = !this.found
       patch(this.said, this.found?.said())
+      this.commands.classList.toggle(
+        'second',
+        Boolean(this.commands.firstChild && this.found && this.found.named() >= 0),
+      )
     })
     /** @type {Set<string>} */
     this.doubted = new Set() // directories that may have disappeared
@@ -94,6 +105,11 @@ export class Side {
     this.settle = paced(400, () => this.askDoubted())
     on('change', (change) => this.apply(change))
     on('reset', () => this.load())
+    on('rights', () => {
+      add.hidden = !mayWrite(api.root(), true)
+      this.offer()
+    })
+    people.listeners.add(paced(250, () => this.findDeleted()))
     on('state', () => feed.state === 'live' && this.tree?.readAgain())
   }
 
@@ -124,6 +140,11 @@ export class Side {
     this.reveal(place.path)
   }
 
+  findDeleted() {
+    this.found?.findDeleted()
+    this.changed()
+  }
+
   search() {
     go({ find: this.input.value.trim() }, { replace: true })
   }
@@ -141,12 +162,7 @@ export class Side {
     patch(
       this.commands,
       commandsFor(this.input.value.trim()).map((command) =>
-        h(
-          `button.quiet${command.deleted ? '.deleted' : ''}`,
-          { onclick: run(command) },
-          icon(command.icon),
-          h('span', null, command.label),
-        ),
+        h('button.quiet', { onclick: run(command) }, icon(command.icon), h('span', null, command.label)),
       ),
     )
   }
@@ -160,8 +176,8 @@ export class Side {
     this.text = text
     this.offer()
     const { at } = place
-    this.coming = text ? new Found(text) : null
-    const found = await this.coming?.read(at)
+    this.coming = text ? new Found(text, at) : null
+    const found = await this.coming?.read()
     if (place.find !== text || place.at !== at) return
     const other = this.found?.glob !== found?.glob
     this.found = found
@@ -183,7 +199,7 @@ export class Side {
 
   /** @param {number} i @param {HTMLElement} row */
   drawRow(i, row) {
-    const { entry, depth, note, dir } = this.rows()[i]
+    const { entry, depth, extra = '', note, dir } = this.rows()[i]
     row.style.paddingLeft = `calc(4px + min(${depth * 14}px, 45%))` // keeps the name visible at any depth
     row.id = `row${i}`
     row.classList.toggle('here', i === this.here)
@@ -205,14 +221,16 @@ export class Side {
     row.setAttribute('aria-selected', String(entry.path === place.path))
     const lit = this.fresh.get(entry.path)
     if (lit && lit > performance.now() - freshFor && row.dataset.lit !== String(lit)) glow(row, lit)
-    if (row.dataset.label === entry.name && row.dataset.dir === String(entry.dir)) return
-    Object.assign(row.dataset, { label: entry.name, dir: entry.dir })
+    const label = `${entry.dir} ${extra}/${entry.name}`
+    if (row.dataset.label === label) return
+    row.dataset.label = label
     const sign = icon(entry.dir ? 'chevron' : 'file')
     if (entry.dir) sign.classList.add('turn')
     fill(
       row,
       sign,
       this.found ? tail(pathName(entry.path), 'span.label') : h('span.label', null, baseName(entry.path, entry.dir)),
+      extra && h('span.extra', null, extra),
     )
   }
 
@@ -344,7 +362,7 @@ export class Side {
   }
 
   // keyInSearch handles a key in the search field. Enter chooses the first result,
-  // but prefers an existing file to a deleted one.
+  // but prefers a file with exactly that name.
   /** @param {KeyboardEvent} e */
   async keyInSearch(e) {
     const first = query('button', this.commands)
@@ -352,14 +370,14 @@ export class Side {
     if (e.key !== 'ArrowDown' && e.key !== 'Enter') return
     e.preventDefault()
     if (first && e.key === 'ArrowDown') return first.focus()
-    if (first && !first.matches('.deleted')) return first.click()
     this.search()
     this.box.focus()
-    if (e.key === 'Enter') await this.find(place.find)
-    this.move(0)
-    if (e.key !== 'Enter' || !this.found) return
-    if (this.rows().length) this.pick(0)
-    else first?.click()
+    if (e.key === 'ArrowDown') return this.move(0)
+    await this.find(place.find)
+    const named = this.found?.named() ?? -1
+    if (first && named < 0) return first.click()
+    this.move(Math.max(named, 0))
+    if (this.found) this.pick(this.here)
   }
 
   /** @param {KeyboardEvent} e */

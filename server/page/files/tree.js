@@ -11,8 +11,8 @@ import { asFailure, must } from './narrow.js'
  * @typedef {{ path: string, name: string, dir: true, rev: number, entries: (Dir | Leaf)[] | null,
  *   reading: Promise<void> | null, error: Failure | null, cut: boolean }} Dir
  */
-/** @typedef {{ depth: number, entry: Dir | Leaf, note?: undefined, dir?: undefined }} EntryRow */
-/** @typedef {EntryRow | { depth: number, entry?: undefined, note: string, dir: Dir }} Row */
+/** @typedef {{ depth: number, entry: Dir | Leaf, extra?: string, note?: undefined, dir?: undefined }} EntryRow */
+/** @typedef {EntryRow | { depth: number, entry?: undefined, extra?: undefined, note: string, dir: Dir }} Row */
 
 // most is the maximum number of entries that are kept for a directory. Users can
 // search for the others.

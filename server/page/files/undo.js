@@ -3,23 +3,21 @@
 
 import * as api from './api.js'
 import { ask, field, mainButton } from './dialogs.js'
+import { diffView } from './diffview.js'
 import { fill, h, name, query } from './dom.js'
-import { spoken } from './etcd.js'
-import { clock, count, number, who } from './format.js'
-import { gapText, skippedView } from './gaps.js'
-import { must } from './narrow.js'
+import { clock, who } from './format.js'
+import { gapText } from './gaps.js'
 import { pathName } from './paths.js'
 import { go, place } from './place.js'
-import { execute, planPath, planUndo } from './restore.js'
-import { secret, summarize, summaryView } from './summary.js'
+import { labelOf, previewOf } from './preview.js'
+import { beforeDeletion, execute, planPath, planUndo } from './restore.js'
+import { mayWrite } from './rights.js'
 import { toast } from './toast.js'
 
-/** @import { Entry, Failure, Txn } from '../types/api.js' */
+/** @import { Change, Failure, StoredFile, Txn } from '../types/api.js' */
 /** @import { Child } from '../types/elements.js' */
-/** @import { Later, Plan, Step, Target } from './restore.js' */
+/** @import { Plan, Step, Target } from './restore.js' */
 
-const listed = 50 // files in a preview
-const nothing = 'There is nothing to do: the files already have these values, or running programs need them.'
 const halfWarning = 'Only some files will be restored. That may undo only half of a transaction.'
 
 /** @param {Txn} txn */
@@ -54,31 +52,48 @@ export const askRestore = ({ path, dir, at, time }) =>
     plan: (partial) => planPath({ path, dir, at }, partial),
   })
 
-/** @param {Target} target */
-export const askBack = ({ path, dir, at }) =>
+// askBack offers to bring back a file or directory, as it was before the command that has deleted it.
+/** @param {string} path @param {Change & { dir: boolean }} deletion */
+export function askBack(path, deletion) {
+  const { dir, rev } = deletion
   confirm({
     title: ['Bring back ', pathName(path, dir), '?'],
     action: 'Bring it back',
     done: [pathName(path, dir), ' is back.'],
-    message: `brought back as it was at rev ${at}`,
-    plan: (partial) => planPath({ path, dir, at }, partial),
+    message: `brought back after rev ${rev} deleted it`,
+    plan: async (partial) => planPath({ path, dir, at: dir ? await beforeDeletion(path, deletion) : rev - 1 }, partial),
   })
+}
 
-/** @param {Entry} file */
+// askDelete deletes a file. If someone changes it first, it shows that change and asks again.
+/** @param {StoredFile} file */
 export function askDelete(file) {
+  const { path } = file
+  const changed = h('div.plan')
   ask({
-    title: ['Delete ', pathName(file.path), '?'],
+    title: ['Delete ', pathName(path), '?'],
     body: [
       h('p.dim', null, 'You can bring it back while it is in the history.'),
+      changed,
       field('Reason (optional)', { name: 'message', maxlength: 1000 }),
     ],
     action: 'Delete',
     kind: '.danger',
     submit: async (data) => {
-      const { rev } = await api.remove(file.path, { rev: file.rev, message: data.message })
-      offerUndo([pathName(file.path), ' is deleted.'], rev)
+      const { rev } = await api.remove(path, { rev: file.rev, message: data.message }).catch(showChange)
+      offerUndo([pathName(path), ' is deleted.'], rev)
     },
   })
+
+  /** @param {Failure} error @returns {Promise<never>} */
+  async function showChange(error) {
+    if (error.code !== 'REV_MISMATCH') throw error
+    const now = await api.find(path, 0)
+    if (!now) throw new Error('Someone has already deleted this file.')
+    fill(changed, diffView(file.bytes, now.bytes))
+    file = now
+    throw new Error(`Nothing was deleted, because ${who(now.author)} has just changed this file. Check it again.`)
+  }
 }
 
 // offerUndo reports a write of the user, with a button that undoes it. The button
@@ -103,31 +118,32 @@ export function offerUndo(text, rev) {
  */
 function confirm({ title, action, done, message, plan }) {
   const body = h('div.plan', null, h('p.dim', null, 'Comparing …'))
-  /** @type {Plan | undefined} */
+  /** @type {Step[]} */
   let steps = []
-  let partial = false
+  let partial = false // the user has agreed to leave out gaps
+  let whole = true // steps leaves out nothing
   const reason = field('Reason (optional)', { name: 'reason', maxlength: 1000 })
   const dialog = ask({ title, body: [body, reason], action, submit })
   const button = mainButton(dialog)
-  query('button.quiet', dialog)?.focus() // in the field, Enter would accept a plan that loses changes
+  const cancel = query('button.quiet', dialog)
+  cancel?.focus() // in the field, Enter would accept a plan that loses changes
 
   async function preview() {
     button.disabled = true
-    steps = await plan(partial).catch(refuse)
-    if (!steps) return
-    const { skipped = [], warning = partial && halfWarning } = steps
-    fill(
-      body,
-      warning && h('p.note.past', null, warning),
-      steps.slice(0, listed).map(stepView),
-      steps.length > listed && h('p.dim', null, `and ${count(steps.length - listed, 'more file')}`),
-      !steps.length && h('p', null, nothing),
-      skipped.slice(0, listed).map(skippedView),
-      skipped.length > listed && h('p.dim', null, `and ${number(skipped.length - listed)} more are skipped`),
-    )
+    const planned = await plan(partial).catch(refuse)
+    if (!planned) return
+    const forbidden = planned.filter((step) => !mayWrite(step.path))
+    steps = planned.filter((step) => mayWrite(step.path))
+    whole = !partial && !forbidden.length
+    const warning = [planned.warning, !whole && halfWarning].filter(Boolean).join(' ')
+    const loses = steps.some((step) => step.lost)
+    fill(body, warning && h('p.note.past', null, warning), previewOf(steps, planned.skipped ?? [], forbidden))
+    body.scrollTop = 0
+    button.textContent = labelOf(action, steps)
+    button.classList.toggle('danger', loses)
     button.disabled = !steps.length
-    const typing = reason.contains(document.activeElement)
-    if (!partial && !typing && !steps.some((step) => step.lost)) button.focus()
+    const next = whole && !loses ? button : cancel
+    if (!reason.contains(document.activeElement)) next?.focus()
   }
 
   /** @param {Failure} error @returns {undefined} */
@@ -148,8 +164,8 @@ function confirm({ title, action, done, message, plan }) {
 
   /** @param {Record<string, string>} data */
   async function submit(data) {
-    const what = partial ? `partly ${message}` : message
-    const revs = await execute(must(steps), data.reason ? `${what}: ${data.reason}` : what).catch(async (error) => {
+    const what = whole ? message : `partly ${message}`
+    const revs = await execute(steps, data.reason ? `${what}: ${data.reason}` : what).catch(async (error) => {
       await preview()
       const why =
         error.code === 'REV_MISMATCH'
@@ -158,33 +174,9 @@ function confirm({ title, action, done, message, plan }) {
       throw new Error([error.progress, why].filter(Boolean).join(' '))
     })
     if (place.at) go({ at: 0 })
-    const text = partial ? 'The other files are restored.' : done
+    const text = whole ? done : 'The other files are restored.'
     if (revs.length === 1) offerUndo(text, revs[0])
     else toast(text)
   }
   preview()
-}
-
-/** @param {Step} step */
-function stepView({ path, now, bytes, kept, lost }) {
-  /** @param {Later} file */
-  const later = (file) =>
-    file.del
-      ? 'This file was deleted later.'
-      : [name(who(file.author)), ` changed this file again at ${clock(file.time)}.`]
-  return h(
-    'div.step',
-    null,
-    h(
-      'p',
-      null,
-      h('span.path', null, pathName(path)),
-      ' ',
-      !bytes && h('span.tag.bad', null, 'will be deleted'),
-      !now && h('span.tag.good', null, 'comes back'),
-    ),
-    now && bytes && summaryView(secret.test(spoken(path)) ? 'value hidden' : summarize(now, bytes), 8),
-    kept && h('p.dim', null, later(kept), ' That change stays.'),
-    lost && h('p.note.past', null, later(lost), ' That will be undone too.'),
-  )
 }
