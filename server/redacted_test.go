@@ -9,6 +9,7 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
+	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -51,7 +52,8 @@ func TestBackupWithExceptions(t *testing.T) {
 // TestSharesOfBackups checks that one identity can't use all backups of a node, and
 // that a node makes at most one copy of its state, and only if it has the memory.
 func TestSharesOfBackups(t *testing.T) {
-	n := startKeyed(t, quota.Limits{}, map[string]string{"all": "read /**", "ops": "admin", "page": pageRule, "page2": pageRule})
+	limits := quota.Limits{State: state.Limits{Memory: 100 << 20}}
+	n := startKeyed(t, limits, map[string]string{"all": "read /**", "ops": "admin", "page": pageRule, "page2": pageRule})
 	for i := range 8 { // more than the buffers between node and client
 		n.set(t, fmt.Sprintf("/%d", i), string(fill(1<<20)))
 	}
@@ -78,7 +80,9 @@ func TestSharesOfBackups(t *testing.T) {
 	cancel()
 	poll.Until(t, "the backups to end", func() bool { return n.backups.Load() == 0 })
 	fetch("page2", doozerpb.Code_OK)
-	n.configure(t, store.Config{Size: 12 << 20})
+	for i := range 13 { // 21 MiB in all
+		n.set(t, fmt.Sprintf("/more/%d", i), string(fill(1<<20)))
+	}
 	fetch("page", doozerpb.Code_TOO_LARGE)
 	fetch("all", doozerpb.Code_OK)
 }

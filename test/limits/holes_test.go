@@ -10,7 +10,7 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-var holesPercent = flag.Int64("holes-percent", 50, "fill this part of the store's limit in TestHoles")
+var holesPercent = flag.Int64("holes-percent", 98, "fill this part of the store's limit in TestHoles")
 
 // TestHoles checks the memory that docs/sizing.md prescribes if large values follow small ones.
 // Go doesn't move objects, so the small versions that leave the history free no room for large ones.
@@ -26,7 +26,7 @@ func TestHoles(t *testing.T) {
 			large := make([]byte, mib)
 			_, err := f.create(largeFiles, largeFile, large)
 			f.check(err)
-			storeLimit := (memory - 256*mib) / 2
+			storeLimit := (memory - 256*mib) / 4
 			for range storeLimit/mib**holesPercent/100 - largeFiles {
 				f.check(f.write(f.files, 1024))
 				f.files += 1024

@@ -74,9 +74,9 @@ func testLock(t *testing.T) {
 func testMemory(t *testing.T) {
 	sh(t, "mkdir /run/cgroup; echo $((512 << 20)) >/run/cgroup/memory.max; chmod -R a+rX /run/cgroup")
 	for _, c := range []struct{ flag, store string }{
-		{"-v /run/cgroup:/sys/fs/cgroup:ro", "128.0 MiB"},
+		{"-v /run/cgroup:/sys/fs/cgroup:ro", "64.0 MiB"},
 		// --ulimit replaces all limits of the sandbox.
-		{fmt.Sprint("--ulimit nofile=4096 --ulimit nproc=4096 --ulimit data=", 1<<30), "384.0 MiB"},
+		{fmt.Sprint("--ulimit nofile=4096 --ulimit nproc=4096 --ulimit data=", 1<<30), "192.0 MiB"},
 	} {
 		sh(t, "podman run -d --name small --network host $1 localhost/doozer --data-dir /data/node", c.flag)
 		await(t, "doozer get /ctl/cluster/usage", "of "+c.store)
