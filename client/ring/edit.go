@@ -9,6 +9,10 @@ import (
 
 // The methods below change a File. If a method fails, the membership that f
 // describes stays the same. Use Edit to apply them to the ring in the store.
+//
+// The members of a stored ring of slots have data. So if the File had members when it
+// was read, a change only starts to move slots, and Take completes that. In a new
+// or empty ring, slots get their owners at once.
 
 var (
 	errNotSlots  = errors.New("this operation requires algo slots")
@@ -16,9 +20,9 @@ var (
 	errNoMembers = errors.New("the ring has no other member yet")
 )
 
-// Add adds a node. Unless s.State is Joining, the node is up and owns its share of
-// the keys at once, even in a ring of slots. A joining node shares its keys with
-// their previous owners until Up is called.
+// Add adds a node. A node that is up owns its share of the keys at once. A joining
+// node shares its keys with their previous owners until Up is called or, in a ring of
+// slots, Take. If a ring of slots had members when it was read, the node is joining.
 func (f *File) Add(name string, s Spec) error {
 	f.setDefaults()
 	if _, ok := f.Nodes[name]; ok {
@@ -35,13 +39,16 @@ func (f *File) Add(name string, s Spec) error {
 	if s.State == Joining && f.count(isCurrent) == 0 {
 		return fmt.Errorf("%s cannot join: %w", name, errNoMembers)
 	}
+	if f.holdsData && f.count(isCurrent) > 0 {
+		s.State = Joining
+	}
 	f.Nodes[name] = s
 	return f.balance(s.State == Joining)
 }
 
-// Remove removes a node, even if it is the last one. Slots that were moving from
-// the node go to their destination. Its other slots are distributed over the
-// remaining nodes.
+// Remove removes a node, even if it is the last one. In a stored ring, any other node
+// must own no slots, or be down. Slots that were moving from the node go to their
+// destination. Its other slots are distributed over the remaining nodes.
 func (f *File) Remove(name string) error {
 	s, err := f.node(name)
 	if err != nil {
@@ -49,6 +56,9 @@ func (f *File) Remove(name string) error {
 	}
 	if s.State == Up && f.count(up) == 1 && len(f.Nodes) > 1 {
 		return fmt.Errorf("%w: %s", ErrLastNode, name)
+	}
+	if owned := formatRanges(f.Slots)[name]; f.holdsData && owned != "" && s.State != Down && len(f.Nodes) > 1 {
+		return fmt.Errorf("%s still owns the slots %s: first move them with 'drain %[1]s' and 'take', or give up their data with 'down %[1]s'", name, owned)
 	}
 	delete(f.Nodes, name)
 	for i, owner := range f.Slots {
@@ -74,7 +84,8 @@ func (f *File) SetValue(name, addr, ref string) error {
 }
 
 // SetWeight sets a node's weight. If staged is true, slots move only when Take is
-// called. Only rings with Algo Slots support staged moves.
+// called, as they always do in a stored ring. Only rings with Algo Slots support staged
+// moves.
 func (f *File) SetWeight(name string, w Weight, staged bool) error {
 	s, err := f.node(name)
 	if err != nil {
@@ -97,10 +108,11 @@ func (f *File) Drain(name string) error {
 	if err != nil || s.State == Draining {
 		return err
 	}
-	if s.State != Up {
+	mayOwnSlots := f.Algo == Slots && s.State == Joining
+	if s.State != Up && !mayOwnSlots {
 		return fmt.Errorf("%s is %s: only a member that is up can drain", name, s.State)
 	}
-	if f.count(up) == 1 {
+	if n := f.count(up); n == 0 || n == 1 && s.State == Up {
 		return fmt.Errorf("%w: %s", ErrLastNode, name)
 	}
 	s.State = Draining
@@ -108,17 +120,23 @@ func (f *File) Drain(name string) error {
 	return f.balance(true)
 }
 
-// Up completes a move to or from a node: the node owns the keys that were moving to
-// it, and keeps those that were moving away. A node that was down gets its keys
-// back.
+// Up ends a node's state joining, draining or down. The node keeps the keys that were
+// moving away from it. A node that was down gets its keys back.
+//
+// A joining node becomes the only owner of its keys. But in a stored ring of slots, that
+// needs Take: slots that are moving to the node go on moving, and Up fails if it was
+// called only for them.
 func (f *File) Up(name string) error {
 	s, err := f.node(name)
 	if err != nil {
 		return err
 	}
+	if incoming := formatRanges(f.Next)[name]; f.holdsData && incoming != "" && (s.State == Up || s.State == Joining) {
+		return fmt.Errorf("the slots %s are still moving to %s: copy their data, and confirm that with 'take %[2]s'", incoming, name)
+	}
 	for i := range f.Next {
 		switch {
-		case f.Next[i] == name:
+		case f.Next[i] == name && !f.holdsData:
 			f.setOwner(i, name)
 		case f.Slots[i] == name:
 			f.Next[i] = ""
@@ -181,8 +199,8 @@ func (f *File) Take(name, ranges string) error {
 }
 
 // Balance distributes the slots by weight with as few moves as possible. If staged
-// is true, slots move only when Take is called. Only rings with Algo Slots support
-// Balance.
+// is true, slots move only when Take is called, as they always do in a stored ring.
+// Only rings with Algo Slots support Balance.
 func (f *File) Balance(staged bool) error {
 	f.setDefaults()
 	if f.Algo != Slots {
@@ -253,8 +271,8 @@ func (f *File) Settled() *File {
 
 // balance distributes the slots so that each node has its share by weight, to
 // within one slot. It moves as few slots as possible, starting from the owners
-// after all pending moves. If staged is set, slots that have an owner move only
-// when Take is called; otherwise they move at once.
+// after all pending moves. If staged or f.holdsData is set, slots that have an owner
+// move only when Take is called; otherwise they move at once.
 //
 // The result depends only on the file, so a plan shows exactly what a change will
 // do.
@@ -279,7 +297,7 @@ func (f *File) balance(staged bool) error {
 	slices.Reverse(free)
 	for _, name := range f.names() {
 		for ; have[name] < want[name]; have[name]++ {
-			f.assign(free[0], name, staged)
+			f.assign(free[0], name, staged || f.holdsData)
 			free = free[1:]
 		}
 	}

@@ -127,6 +127,47 @@ func TestEditSlots(t *testing.T) {
 	`)
 }
 
+// stored returns f as Edit would read it.
+func stored(t *testing.T, f *File) *File {
+	t.Helper()
+	text, err := f.Encode()
+	if err == nil {
+		f, err = Decode(text)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return f
+}
+
+func TestEditStoredSlots(t *testing.T) {
+	f := stored(t, &File{Algo: Slots, Parts: 12})
+	edits(t, f, `
+		add a => aaaaaaaaaaaa
+		add b => aaaaaabbbbbb
+	`)
+	edits(t, stored(t, f), `
+		add c => aaaaaabbbbbb/----cc----cc
+		up c => the slots 4-5,10-11 are still moving to c: copy their data, and confirm that with 'take c'
+		take c 4 => aaaacabbbbbb/-----c----cc
+		rm c => c still owns the slots 4: first move them with 'drain c'
+		down c
+		up c => aaaacabbbbbb/-----c----cc
+		take c => aaaaccbbbbcc
+		weight a 2 => aaaaccbbbbcc/---------a-a
+		rm b => b still owns
+		down b
+		rm b => aaaaccaacacc/-----------a
+		add d
+		drain d
+		rm d
+		drain c
+		take a
+		rm c => aaaaaaaaaaaa
+		rm a => ------------
+	`)
+}
+
 func TestEditOthers(t *testing.T) {
 	for _, algo := range []Algo{HRW, MD5} {
 		edits(t, &File{Algo: algo}, `
@@ -179,7 +220,7 @@ func TestEditErrors(t *testing.T) {
 
 // Any sequence of changes to a ring of slots results in a valid file whose slots
 // are distributed evenly to within one slot. Each change moves as few slots as
-// possible.
+// possible. In a stored ring, a working node loses slots only by Take.
 func TestEditProperties(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
 	for seed := range uint64(40) {
@@ -195,8 +236,18 @@ func TestEditProperties(t *testing.T) {
 				{"weight", name, "2", "staged"}, {"drain", name}, {"up", name}, {"down", name}, {"take", name}, {"take", name, "0"}, {"balance"},
 			}[rnd.IntN(12)]
 			g := f.Clone()
+			if seed%2 == 1 {
+				g = stored(t, f)
+			}
 			if err := applyEdit(g, words); err != nil {
 				continue
+			}
+			if g.holdsData && words[0] != "take" && len(g.Nodes) > 0 {
+				for i, owner := range f.Slots {
+					if g.Slots[i] != owner && f.Nodes[owner].State != Down {
+						t.Fatalf("seed %d, step %d, %v: %s has lost slot %d without a take", seed, step, words, owner, i)
+					}
+				}
 			}
 			text, err := g.Encode()
 			if err != nil {

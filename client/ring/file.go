@@ -94,6 +94,10 @@ type File struct {
 	// Slots contains the owner of every slot. Next contains the node that each slot
 	// is moving to, or "", and may be nil. Both are nil unless Algo is Slots.
 	Slots, Next []string
+
+	// holdsData is set if the File was decoded as a ring of slots with members. Slots of a
+	// member that is not down then change their owner only by Take.
+	holdsData bool
 }
 
 // Clone returns a deep copy of f.

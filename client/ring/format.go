@@ -29,6 +29,7 @@ func Decode(data []byte) (*File, error) {
 	if err := f.Check(); err != nil {
 		return nil, err
 	}
+	f.holdsData = f.Algo == Slots && len(f.Nodes) > 0
 	return f, nil
 }
 

@@ -2,6 +2,7 @@ package ring
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/doozer-store/doozer/client/ring"
@@ -44,6 +45,24 @@ func (r *ringCall) check() error {
 	if r.action.name == "take" && len(r.args) > 1 {
 		err := ring.ParseRanges(r.args[1], ring.MaxSlots, func(int) error { return nil })
 		if err != nil {
+			return cli.AsUsage(err)
+		}
+	}
+	return nil
+}
+
+// firstMembers adds the members in the arguments of new to f.
+func (r *ringCall) firstMembers(f *ring.File) error {
+	for pair := range slices.Chunk(r.args, 2) {
+		action, err := findAction(append([]string{"add"}, pair...))
+		if err != nil {
+			return err
+		}
+		add := &ringCall{action: action, args: pair, flags: r.flags}
+		if err := add.check(); err != nil {
+			return err
+		}
+		if err := action.edit(r.flags, pair)(f); err != nil {
 			return cli.AsUsage(err)
 		}
 	}
@@ -101,23 +120,11 @@ func ringBalance(f *ringFlags, _ []string) func(*ring.File) error {
 	return func(r *ring.File) error { return r.Balance(f.warm) }
 }
 
-// slotWarning returns a warning if slots changed their owner without a take, or if
-// a take named slots that were not moving to the node. Otherwise it returns "".
-func (r *ringCall) slotWarning(before, after *ring.File) string {
-	if before.Algo != ring.Slots {
-		return ""
-	}
-	named := map[int]bool{}
-	switch r.action.name {
-	case "rm", "up":
-		moved := ring.FormatRanges(before.Parts, func(i int) bool { return before.Slots[i] != after.Slots[i] && after.Slots[i] != "" })
-		if moved != "" {
-			return fmt.Sprintf("these slots changed their owner immediately, without a 'take' to confirm that the data was copied: %s", moved)
-		}
-	case "take":
-		if len(r.args) < 2 {
-			return ""
-		}
+// slotNote returns a note about slots that keep their owners, although the user may expect them
+// to have moved. It returns "" if there are none.
+func (r *ringCall) slotNote(before, after *ring.File) string {
+	if r.action.name == "take" && len(r.args) > 1 {
+		named := map[int]bool{}
 		_ = ring.ParseRanges(r.args[1], before.Parts, func(i int) error {
 			named[i] = true
 			return nil
@@ -126,5 +133,18 @@ func (r *ringCall) slotWarning(before, after *ring.File) string {
 			return fmt.Sprintf("these slots were not moving to %s and keep their owners: %s", r.args[0], left)
 		}
 	}
-	return ""
+	if r.flags.warm || r.action.name == "drain" {
+		return ""
+	}
+	var takes []string
+	for i, name := range after.Next {
+		isNew := name != "" && (before.Next == nil || before.Next[i] != name)
+		if take := "'take " + name + "'"; isNew && !slices.Contains(takes, take) {
+			takes = append(takes, take)
+		}
+	}
+	if takes == nil {
+		return ""
+	}
+	return "no slot moves until you copy its data and run " + strings.Join(takes, ", ")
 }

@@ -25,14 +25,13 @@ so a new address moves no keys.
 Without NAME, ring lists all rings. Without ACTION, it shows the ring. The
 actions are:
 
-  new                  create an empty ring: --algo, --parts, --points,
-                       --copies, --spread zone
+  new [MEMBER ADDR]... create a ring: --algo, --parts, --points, --copies,
+                       --spread zone, --ref
   add MEMBER ADDR      add a member: --ref, --weight, --zone. With --warm it is
                        joining: previous owners remain second owners until 'up'
   rm MEMBER            remove a member
   addr MEMBER ADDR     change its address (--ref: the file that contains it)
-  weight MEMBER W      change its share, from 0.001 to 1000; the default is 1.
-                       With --warm, a ring of slots moves them with 'take'
+  weight MEMBER W      change its share, from 0.001 to 1000; the default is 1
   drain MEMBER         move its keys away; it is their second owner until 'rm'
   up MEMBER            end the state joining, draining or down
   down MEMBER          skip a member until 'up'; it keeps its place in the ring
@@ -44,6 +43,8 @@ actions are:
   stats                show the share of each member; with --words FILE, compare
                        how the ring and three simpler methods spread its words
   show                 show the ring
+
+In a ring of slots, a member that is not down loses a slot only by 'take'.
 
 Changes print the new rev. They use compare-and-set, so several people can
 change a ring at the same time. See docs/ring.md for the algorithms and states.`
@@ -81,7 +82,10 @@ type ringCall struct {
 func ringActions() []ringAction {
 	edit := (*command).ringEdit
 	return []ringAction{
-		{name: "new", flags: []string{"algo", "parts", "points", "copies", "spread", "message"}, run: (*command).ringNew},
+		{
+			name: "new", args: []string{"[MEMBER]", "[ADDR]"}, many: true,
+			flags: []string{"algo", "parts", "points", "copies", "spread", "ref", "message"}, run: (*command).ringNew,
+		},
 		{name: "add", args: []string{"MEMBER", "ADDR"}, flags: []string{"ref", "weight", "zone", "warm", "message"}, edit: ringAdd, run: edit},
 		{name: "rm", args: []string{"MEMBER"}, flags: []string{"message"}, edit: ringNode((*ring.File).Remove), run: edit},
 		{name: "addr", args: []string{"MEMBER", "ADDR"}, flags: []string{"ref", "message"}, edit: ringAddr, run: edit},
@@ -142,10 +146,10 @@ func (f *ringFlags) add(cmd *cobra.Command) {
 	flags.Var(&f.points, "points", "new, with --algo md5: number of points of a member with weight 1")
 	flags.Var(&f.copies, "copies", "new: number of owners of each key")
 	flags.StringVar(&f.spread, "spread", "", "new: 'zone' places the copies of a key in different zones")
-	flags.BoolVar(&f.ref, "ref", false, "add, addr: ADDR is the path of a file that contains the address")
+	flags.BoolVar(&f.ref, "ref", false, "new, add, addr: ADDR is the path of a file that contains the address")
 	flags.Var(&f.weight, "weight", "add: share of the member, relative to the other members")
 	flags.StringVar(&f.zone, "zone", "", "add: failure domain of the member, such as a rack or a site")
-	flags.BoolVar(&f.warm, "warm", false, "add, weight, balance: keep the previous owners of moving keys as second owners")
+	flags.BoolVar(&f.warm, "warm", false, "add: keep the previous owners of moving keys as second owners")
 	flags.Var(&f.owners, "owners", "who: number of owners to show (default: the copies of the ring)")
 	flags.StringVar(&f.words, "words", "", "stats: `file` with one word per line; '-' is stdin")
 	cli.AddMessage(cmd, &f.message)
@@ -238,6 +242,9 @@ func (c *command) ringNew(ctx context.Context, r *ringCall) error {
 	if err := f.Check(); err != nil {
 		return cli.Usagef("%s", strings.TrimPrefix(err.Error(), ring.ErrBadFile.Error()+": "))
 	}
+	if err := r.firstMembers(f); err != nil {
+		return err
+	}
 	c.Writes = true
 	return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
 		rev, err := ring.Create(ctx, db, r.name, f, client.Message(r.flags.message))
@@ -282,7 +289,7 @@ func (c *command) ringEdit(ctx context.Context, r *ringCall) error {
 		if err != nil {
 			return err
 		}
-		if text := r.slotWarning(before, after); text != "" {
+		if text := r.slotNote(before, after); text != "" {
 			c.Warn(text)
 		}
 		return c.PrintRev(rev)

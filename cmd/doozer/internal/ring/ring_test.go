@@ -122,7 +122,8 @@ func TestRingPage(t *testing.T) {
 	run := func(line string) *clitest.Invocation {
 		t.Helper()
 		inv := n.Do("apple\nbanana\n", clitest.Words(t, strings.TrimPrefix(line, "doozer "))...)
-		if inv.Status != 0 || inv.Stderr.Len() > 0 {
+		pageShowsStderr := inv.Stderr.Len() == 0 || strings.Contains(string(page), line+"\n"+inv.Stderr.String())
+		if inv.Status != 0 || !pageShowsStderr {
 			t.Errorf("%s: status %d, stderr %q", line, inv.Status, &inv.Stderr)
 		}
 		return inv

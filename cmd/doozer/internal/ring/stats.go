@@ -245,6 +245,7 @@ func methodsOf(r *ring.Ring) (servers []string, methods []ring.Method, err error
 	if err := larger.Add(extra, ring.Spec{}); err != nil {
 		return nil, nil, err
 	}
+	_ = larger.Take(extra, "") // fails only if no slots are moving
 	more, err := ring.New(larger, 0)
 	if err != nil {
 		return nil, nil, err
