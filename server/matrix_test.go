@@ -59,7 +59,7 @@ func verbRows() map[string]struct {
 		"get at": {get(&doozerpb.GetRequest{Path: "/a", Rev: 1}), isLocal},
 		"set":    {setReq(0, "/a", "v"), isWrite},
 		"set if": {&doozerpb.Request{
-			Op: &doozerpb.Request_Set{Set: &doozerpb.SetRequest{Path: "/a", If: &doozerpb.If{Kind: doozerpb.If_UNCHANGED, Rev: store.AnyRev}}},
+			Op: &doozerpb.Request_Set{Set: &doozerpb.SetRequest{Path: "/a", If: &doozerpb.If{Kind: doozerpb.If_UNCHANGED, Rev: 1 << 62}}},
 		}, isWrite},
 		"del":       {&doozerpb.Request{Op: &doozerpb.Request_Del{Del: &doozerpb.DelRequest{Path: "/a"}}}, isWrite},
 		"txn":       {&doozerpb.Request{Op: &doozerpb.Request_Txn{Txn: &doozerpb.TxnRequest{Ops: []*doozerpb.Op{{Path: "/a"}}}}}, isWrite},

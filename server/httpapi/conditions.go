@@ -11,7 +11,6 @@ import (
 	"time"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/store"
 )
 
 // preconditions are the conditional headers of a request (RFC 9110, section 13).
@@ -141,7 +140,8 @@ func unchanged(rev int64) *doozerpb.If { return &doozerpb.If{Kind: doozerpb.If_U
 // unchangedSince returns the condition for a rev that a client has sent. The highest revs are in
 // the future too, but to a node they would mean any rev.
 func unchangedSince(rev int64) *doozerpb.If {
-	if rev >= store.AnyRev {
+	const anyRev = 1 << 62 // see If.Kind in doozer.proto
+	if rev >= anyRev {
 		return unchanged(0)
 	}
 	return unchanged(rev)

@@ -38,7 +38,8 @@ func TestRealBackup(t *testing.T) {
 		clitest.Step{Line: fmt.Sprintf("set /f/%d before", i), Stdout: `\d+\n`}.Check(t, program, c.URI())
 	}
 	want := written(t, c.URI(), "/f/*")
-	watch := program.Start(t, c.URI(), "watch", "/f/1")
+	watch := program.Start(t, c.URI(), "watch", "/f/1", "--snapshot")
+	watch.Matches(t, `/f/1 \d+ set 6\nbefore\n`)
 	tmpl, page := filepath.Join(dir, "page.tmpl"), filepath.Join(dir, "page")
 	if err := os.WriteFile(tmpl, []byte(`{{get "/f/1"}}{{range find "/new/*"}}, {{.Name}}{{end}}`), 0o600); err != nil {
 		t.Fatal(err)

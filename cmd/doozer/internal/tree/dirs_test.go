@@ -26,7 +26,7 @@ func TestPredictedSize(t *testing.T) {
 			move := changes(func(ctx context.Context, b *batch) error {
 				for i := range 100 {
 					from, to := fmt.Sprintf("/d/old/%d/%d", i/2, i), fmt.Sprintf("/d/new/%d/deep/%d", i/3, i)
-					conds := []client.Cond{b.expect(from, &client.File{Rev: store.AnyRev}), b.expect(to, nil)}
+					conds := []client.Cond{b.expect(from, &client.File{Rev: 1 << 62}), b.expect(to, nil)}
 					if err := b.add(ctx, conds, client.DelOp(from), client.SetOp(to, nil)); err != nil {
 						return err
 					}
