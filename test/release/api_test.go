@@ -13,38 +13,35 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// firstReleases promised only the packages in firstLibraries. Later releases promise all
-// packages that users can import.
-var (
-	firstReleases  = []string{"88b5b89", "1334048"}
-	firstLibraries = []string{"./client/...", "./proto", "./server/boot"}
-)
-
-// TestAPI checks that programs written for a release's packages still compile, and that
-// new-exports.txt names the exports that the previous release lacks.
+// TestAPI checks that programs written for the previous release's packages for users still
+// compile, unless they use a name in removed.txt.
 func TestAPI(t *testing.T) {
 	need.Tier(t, need.All)
 	if Recording() != "" {
 		return // the recorded source contains the API
 	}
-	for _, release := range Releases(t) {
-		if !isBuilt(release) {
-			continue
-		}
-		name := filepath.Base(release)
-		patterns := []string{"./..."}
-		if slices.Contains(firstReleases, name) {
-			patterns = firstLibraries
-		}
-		var args []string
-		if name == previousRelease {
-			args = append(args, "-new", filepath.Join(root(), "test", "release", "new-exports.txt"))
-		}
-		args = append(args, source(t, release), root())
-		if out, err := apicheck(append(args, patterns...)...); err != nil {
-			t.Errorf("apicheck of release %s: %v\n%s", name, err, out)
-		}
+	old := source(t, previousRelease)
+	args := []string{filepath.Join(root(), "test", "release", "removed.txt"), old, root()}
+	if out, err := apicheck(append(args, userPackages(t, old)...)...); err != nil {
+		t.Errorf("apicheck: %v\n%s", err, out)
 	}
+}
+
+// userPackages returns the packages that the manual of the source in dir lists for users.
+func userPackages(t *testing.T, dir string) (patterns []string) {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join(dir, "docs", "versions.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(page), "\n## Go packages\n")
+	for _, m := range regexp.MustCompile("`([a-z/]+)`(,| \\|)").FindAllStringSubmatch(section, -1) {
+		patterns = append(patterns, "./"+m[1])
+	}
+	if len(patterns) < 19 {
+		t.Fatalf("found only the packages %q in docs/versions.md", patterns)
+	}
+	return patterns
 }
 
 func apicheck(args ...string) (string, error) {
@@ -57,40 +54,25 @@ func apicheck(args ...string) (string, error) {
 // downloads matches what go prints if its cache lacks a module.
 var downloads = regexp.MustCompile(`(?m)^go: downloading .*\n`)
 
-// TestNewExportsNeedListing runs apicheck on two small versions of a module.
-func TestNewExportsNeedListing(t *testing.T) {
+// TestRemovalsNeedListing runs apicheck on two small versions of a module.
+func TestRemovalsNeedListing(t *testing.T) {
 	need.Tier(t, need.All)
-	const released = "package a; type T struct{ Old int; base }; type base struct{}"
-	const program = "package p; func New() {}"
-	before := moduleWith(t, map[string]string{"a/a.go": released})
-	after := moduleWith(t, map[string]string{
-		"a/a.go": `package a
-			type T struct{ Old, Field, hidden int; base }
-			type base struct{ Promoted int }
-			func (*T) Method() {}
-			func (base) Inherited() {}
-			func Listed() {}
-			func unexported() {}`,
-		"b/b.go":            "package b; const C = 1; type I interface{ M() }",
-		"a/internal/p/p.go": program,
-		"cmd/p/p.go":        program,
-		"test/p/p.go":       program,
-		"examples/p/p.go":   program,
+	before := moduleWith(t, map[string]string{
+		"a/a.go":    "package a; type T struct{ Kept, Field int }; func (*T) Method() {}; func Gone() {}",
+		"part/p.go": "package part; func New() {}",
 	})
-	const others = "a T.Field T.Inherited T.Method T.Promoted # a reason\nb C I I.M # another one\n"
+	after := moduleWith(t, map[string]string{"a/a.go": "package a; type T struct{ Kept, Added int }"})
 	for _, tt := range []struct {
 		list string
 		want []string // the start of each problem
 	}{
-		{"# A comment.\n\na Listed # a reason\n" + others, nil},
-		{"a Listed T.Old # a reason\n", []string{
-			"a T.Field: new export", "a T.Inherited: new export", "a T.Method: new export", "a T.Promoted: new export",
-			"b C: new export", "b I: new export", "b I.M: new export", "a T.Old: not a new export",
-		}},
-		{others + "a Listed\n", []string{"list:3: write PACKAGE NAME... # REASON"}},
+		{"# A comment.\n\na Gone T.Field # a reason\na T.Method # another one\n", nil},
+		{"a Gone T # a reason\n", nil},
+		{"a T.Field T.Kept # a reason\n", []string{"package a: (*T).Method: removed", "package a: Gone: removed", "a T.Kept: still works"}},
+		{"a Gone T\n", []string{"list:1: write PACKAGE NAME... # REASON"}},
 	} {
 		dir := moduleWith(t, map[string]string{"list": tt.list})
-		out, err := apicheck("-new", filepath.Join(dir, "list"), before, after, "./...")
+		out, err := apicheck(filepath.Join(dir, "list"), before, after, "./a")
 		out = strings.ReplaceAll(out, dir+"/", "")
 		problems := slices.Collect(strings.Lines(strings.TrimSuffix(out, "exit status 1\n")))
 		if (err == nil) != (tt.want == nil) || !slices.EqualFunc(problems, tt.want, strings.HasPrefix) {

@@ -6,12 +6,12 @@
 // TestReleased of cmd/doozer and cmd/doozerd, compare this tree with each release:
 //
 //   - doozerd opens a data directory that the released doozerd wrote, keeps all
-//     data, and can write to it. Nodes can be upgraded one by one while clients
-//     write. Nodes of 88b5b89 are refused instead, and can be upgraded together.
-//   - The Go, Python and JavaScript APIs, protocol fields, flags, command output, exit
+//     data, and can write to it.
+//   - The Python and JavaScript APIs, protocol fields, flags, command output, exit
 //     statuses, HTTP routes and metrics of the release still exist.
 //
-// Additions are allowed, but new-exports.txt must name those to the Go API.
+// Only the previous release is compiled. Its nodes can be upgraded one by one while clients
+// write, and its Go packages for users have lost only the names in removed.txt.
 //
 // Flags lists the flags of a program, and Keep compares such a list with each
 // release. If DOOZER_RELEASE is set, the tests record their new lines instead of

@@ -12,8 +12,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // unpack extracts a tar.gz into dir. Blocks of zeros become holes.
@@ -96,7 +94,7 @@ func git(t *testing.T, args ...string) string {
 	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%s: %v: this test needs a clone with the whole history (git fetch --unshallow --tags)", cmd, err)
+		t.Fatalf("%s: %v: this test needs the commit of the previous release (git fetch --unshallow --tags)", cmd, err)
 	}
 	return strings.TrimSpace(string(out))
 }
@@ -125,15 +123,8 @@ func source(t *testing.T, release string) string {
 	return dir
 }
 
-// previousRelease is the newest one in testdata.
+// previousRelease is the newest one in testdata, and the only one that tests compile.
 const previousRelease = "c3d49040"
-
-// isBuilt reports whether the tests compile a release. That is slow, so only the long
-// tier does it for all. Below it, the previous release stands for the older ones, with
-// which it was found compatible.
-func isBuilt(release string) bool {
-	return need.AtLeast(need.Long) || filepath.Base(release) == previousRelease
-}
 
 // buildCurrent builds the programs of this tree.
 func buildCurrent(t *testing.T) programs { return buildIn(t, root()) }

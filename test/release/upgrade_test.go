@@ -3,10 +3,8 @@ package release
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -25,11 +23,7 @@ func TestUpgrade(t *testing.T) {
 	for _, release := range Releases(t) {
 		t.Run(filepath.Base(release), func(t *testing.T) {
 			t.Run("at once", func(t *testing.T) { upgradeAllAtOnce(t, release, now) })
-			switch {
-			case !isBuilt(release):
-			case filepath.Base(release) == "88b5b89":
-				t.Run("refused", func(t *testing.T) { upgradeRefused(t, release, now) })
-			default:
+			if filepath.Base(release) == previousRelease {
 				t.Run("one by one", func(t *testing.T) { upgradeOneByOne(t, release, now) })
 			}
 		})
@@ -83,9 +77,7 @@ func upgradeOneByOne(t *testing.T, release string, now programs) {
 		n.Restart()
 		written = append(written, writeThroughEach(t, c, n.Name)...)
 		useCluster(t, c, old)
-		if !slices.Contains(firstReleases, filepath.Base(release)) { // today's clients need nodes of the previous release
-			useCluster(t, c, now)
-		}
+		useCluster(t, c, now)
 		// WaitEqual fails if the trees of the nodes differ.
 		c.WaitEqual(cluster.RecoverLimit)
 	}
@@ -96,41 +88,6 @@ func upgradeOneByOne(t *testing.T, release string, now programs) {
 		events = slices.DeleteFunc(events, func(path string) bool { return path == "/upgrade/shell" })
 		return slices.Equal(events, written), fmt.Sprintf("written %v\nseen    %v", written, events)
 	})
-}
-
-// upgradeRefused replaces one node of a release that is too old to run beside it. The new
-// node must name the remedy, the old ones must keep serving, and the remedy must work.
-func upgradeRefused(t *testing.T, release string, now programs) {
-	was := saved(t, release).withoutSessions()
-	old := buildIn(t, source(t, release))
-	c := reopen(t, release, old.doozerd)
-	a, b := c.Node("a"), c.Node("b")
-	stop(t, a)
-	a.Use(now.doozerd)
-	a.Start()
-	cluster.Eventually(t, cluster.RecoverLimit, "the new node refuses the old ones", func() (bool, string) {
-		return strings.Count(a.Output(), "which is too old to run beside this one") >= 2, a.Tail(10)
-	})
-	if code, body := a.Web("/readyz"); code != http.StatusServiceUnavailable {
-		t.Errorf("the new node is ready: %d %s", code, body)
-	}
-	if got := play(t, c.URI(b), old, "doozer set /upgrade/old /upgrade/old"); got.status != 0 {
-		t.Errorf("the old nodes don't serve: %s", got.output)
-	}
-	for _, n := range c.Nodes() {
-		stop(t, n)
-	}
-	for _, n := range c.Nodes() {
-		n.Use(now.doozerd)
-		n.Start()
-	}
-	for _, n := range c.Nodes() {
-		n.WaitReady()
-	}
-	compare(t, "all nodes upgraded", was, c.Client())
-	readBack(t, c.Client(), []string{"/upgrade/old"})
-	useCluster(t, c, old)
-	c.WaitEqual(cluster.RecoverLimit)
 }
 
 // useCluster runs a few verbs with the doozer of p.

@@ -1,23 +1,23 @@
 // Apicheck checks that programs written for one version of doozer compile with another.
 //
-//	apicheck [-new LIST] OLD NEW PATTERN...
+//	apicheck LIST OLD NEW PACKAGE...
 //
-// OLD and NEW are the directories of the two versions. The patterns select packages of OLD.
-// Apicheck prints each incompatible change, and exits with status 1 if there is one.
+// OLD and NEW are the directories of the two versions. Apicheck prints each incompatible change
+// of the packages, and exits with status 1 if there is one.
 //
-// With -new, it also fails unless the file LIST names exactly the exports that only NEW has.
-// Each line of LIST has a package, some of its names, and the reason for them:
+// The file LIST names the changes that are deliberate. Each line has a package, some of its
+// names, and the reason. The name of a type includes its fields and methods:
 //
-//	client Client.Rights Rights  # programs need to know what they may write
+//	client Restartable ReadConfig.Restartable  # it has no effect
 package main
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"go/types"
 	"log"
 	"maps"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -30,41 +30,82 @@ const module = "github.com/doozer-store/doozer/"
 
 func main() {
 	log.SetFlags(0)
-	list := flag.String("new", "", "`file` that must name the new exports")
-	flag.Parse()
-	if flag.NArg() < 3 {
-		log.Fatal("usage: apicheck [-new LIST] OLD NEW PATTERN...")
+	if len(os.Args) < 5 {
+		log.Fatal("usage: apicheck LIST OLD NEW PACKAGE...")
 	}
-	if err := check(flag.Arg(0), flag.Arg(1), *list, flag.Args()[2:]); err != nil {
+	if err := check(os.Args[1], os.Args[2], os.Args[3], os.Args[4:]); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func check(oldDir, newDir, list string, patterns []string) error {
-	old, err := load(oldDir, patterns...)
+func check(list, oldDir, newDir string, patterns []string) error {
+	listed, err := readList(list)
+	if err != nil {
+		return err
+	}
+	old, err := load(oldDir, patterns)
 	if err != nil {
 		return fmt.Errorf("load %s: %w", oldDir, err)
 	}
-	now, err := load(newDir, "./...")
+	now, err := load(newDir, patterns)
 	if err != nil {
 		return fmt.Errorf("load %s: %w", newDir, err)
 	}
-	var breaks []error
+	var problems []error
+	unused := maps.Clone(listed)
 	for _, path := range slices.Sorted(maps.Keys(old)) {
-		if now[path] == nil {
-			breaks = append(breaks, fmt.Errorf("package %s: removed", path))
+		for _, change := range breaks(path, old[path], now[path]) {
+			name, _, _ := strings.Cut(receiver.Replace(change), ":")
+			name, _, _ = strings.Cut(path+" "+name, ",")
+			owner, _, _ := strings.Cut(name, ".")
+			if !listed[name] && !listed[owner] {
+				problems = append(problems, fmt.Errorf("package %s: %s", path, change))
+			}
+			delete(unused, name)
+			delete(unused, owner)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(unused)) {
+		problems = append(problems, fmt.Errorf("%s: still works: remove it from %s", name, list))
+	}
+	return errors.Join(problems...)
+}
+
+// receiver turns apidiff's "(*T).Method" into "T.Method".
+var receiver = strings.NewReplacer("(*", "", ")", "")
+
+// breaks returns apidiff's messages about the incompatible changes of a package, sorted.
+func breaks(path string, old, now *types.Package) (messages []string) {
+	for _, change := range apidiff.Changes(old, now).Changes {
+		if !change.Compatible && !isNewCall(path, change.Message) {
+			messages = append(messages, change.Message)
+		}
+	}
+	slices.Sort(messages)
+	return messages
+}
+
+// readList returns the names in a list, such as "client Open" and "client Client.Set".
+func readList(file string) (map[string]bool, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	listed := map[string]bool{}
+	for i, line := range strings.Split(string(text), "\n") {
+		names, reason, _ := strings.Cut(line, "#")
+		words := strings.Fields(names)
+		if len(words) == 0 {
 			continue
 		}
-		for _, change := range apidiff.Changes(old[path], now[path]).Changes {
-			if !change.Compatible && !isNewCall(path, change.Message) {
-				breaks = append(breaks, fmt.Errorf("package %s: %s", path, change.Message))
-			}
+		if len(words) == 1 || strings.TrimSpace(reason) == "" {
+			return nil, fmt.Errorf("%s:%d: write PACKAGE NAME... # REASON", file, i+1)
+		}
+		for _, name := range words[1:] {
+			listed[words[0]+" "+name] = true
 		}
 	}
-	if list != "" {
-		breaks = append(breaks, checkNew(old, now, list))
-	}
-	return errors.Join(breaks...)
+	return listed, nil
 }
 
 // methodAdded matches apidiff's message about a new method of a client interface.
@@ -76,27 +117,10 @@ func isNewCall(pkg, change string) bool {
 	return strings.HasPrefix(pkg, "proto") && methodAdded.MatchString(change)
 }
 
-// isLibrary reports whether users' programs may import the package at path.
-func isLibrary(path string) bool {
-	names := strings.Split(strings.TrimPrefix(path, module), "/")
-	return !slices.Contains(names, "internal") && !slices.Contains([]string{"cmd", "test", "examples"}, names[0])
-}
-
-// load returns the libraries in dir that match patterns, by their paths within the module.
-func load(dir string, patterns ...string) (map[string]*types.Package, error) {
-	cfg := &packages.Config{Dir: dir, BuildFlags: []string{"-buildvcs=false"}, Mode: packages.NeedName}
-	found, err := packages.Load(cfg, patterns...)
-	if err != nil {
-		return nil, err
-	}
-	var libraries []string
-	for _, p := range found {
-		if isLibrary(p.PkgPath) && p.Name != "main" {
-			libraries = append(libraries, p.PkgPath)
-		}
-	}
-	cfg.Mode |= packages.NeedTypes | packages.NeedImports | packages.NeedExportFile
-	found, err = packages.Load(cfg, libraries...)
+// load returns the packages in dir that match patterns, by their paths within the module.
+func load(dir string, patterns []string) (map[string]*types.Package, error) {
+	mode := packages.NeedName | packages.NeedTypes | packages.NeedImports | packages.NeedExportFile
+	found, err := packages.Load(&packages.Config{Dir: dir, BuildFlags: []string{"-buildvcs=false"}, Mode: mode}, patterns...)
 	if err != nil {
 		return nil, err
 	}
