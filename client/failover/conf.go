@@ -116,7 +116,7 @@ func (c Conf) Flap() time.Duration { return time.Duration(c.FlapMs) * time.Milli
 // RestartWait returns RestartWaitMs as a duration.
 func (c Conf) RestartWait() time.Duration { return time.Duration(c.RestartWaitMs) * time.Millisecond }
 
-// Gate returns the least number of connections of a master's gate. See [View.GateSize].
+// Gate returns the least number of connections of a master's gate.
 func (c Conf) Gate() int {
 	if c.GateReplicas > 0 {
 		return c.GateReplicas
@@ -163,4 +163,18 @@ func (c Conf) Check() error {
 		return bad("pause_why", fmt.Sprintf("%d bytes", len(c.PauseWhy)), fmt.Sprintf("%d at most", maxWhy))
 	}
 	return nil
+}
+
+// GraceLagS returns Redis's min-replicas-max-lag while the master's agent works. Redis rejects
+// no write after a stall of that many seconds. It is the longest stall after which the master
+// keeps its role: HangMs if only Redis stalls, and TTLms if its host freezes.
+//
+// The agent waits longer for a busy Redis, but a longer grace would also keep a lost master
+// writable for longer. For that reason, strict groups have no grace.
+func (c Conf) GraceLagS() int {
+	if c.Strict {
+		return c.GateLagS
+	}
+	stallS := int((max(c.HangMs, c.TTLms) + 999) / 1000)
+	return max(c.GateLagS, min(stallS, maxGraceLag))
 }

@@ -1,5 +1,5 @@
-// Package failover manages groups of Redis servers. It is a product of its own, built
-// on the client; programs that don't use Redis need nothing from here or below.
+// Package failover follows and operates groups of Redis servers. Programs that don't use Redis need
+// nothing from it.
 //
 // Each group has one master that all clients agree on, and replicas that can take over
 // when the master fails. Two masters can accept writes at the same time only if the old
@@ -14,12 +14,11 @@
 //	v, err := f.Wait(ctx, func(v failover.View) bool { ok, _ := v.Serving(); return ok })
 //	fmt.Println(v.Register.Addr)
 //
-// [Init], [SetConf], [Ask] and [Remove] are for operators. [Decide], [Elect] and their
-// types are only for the agent.
+// [Init], [SetConf], [Ask] and [Remove] are for operators.
 //
 // # How it works
 //
-// An agent runs beside each Redis (package agent, 'doozer redis agent'). The agents
+// An agent runs beside each Redis ('doozer redis agent'). The agents
 // share all their state in the files of the group. The most important file is the
 // register:
 //
@@ -51,16 +50,5 @@
 // its session is valid. So Redis itself stops accepting writes when the agent dies,
 // hangs, or loses its connection.
 //
-// A server is promoted automatically only if it provably has the group's recent data.
-// Otherwise there is no master until an operator chooses one. The proof is a position
-// in the replication history, so it needs no clocks that agree: the master's agent
-// publishes where its Redis was some seconds ago, and where it ends in an orderly
-// stop (Held). After a restore of the store, that position and the register may be
-// outdated, so all servers must agree instead ([View.Restored]).
-//
-// A restarted server is not elected while another one may have more data.
-//
-// A master that hangs is killed only if another node has all of its writes. A server
-// that may have data that the master lacks ([View.Alone]) becomes a replica only after
-// that data was saved. DESIGN.md has the limits of these guarantees.
+// Package redis has a map of the agent, and its DESIGN.md the limits of these guarantees.
 package failover

@@ -152,7 +152,7 @@ func (f *Follower) watch() {
 func (f *Follower) rebuild() {
 	rev := f.view.Rev
 	named := make(map[string]bool)
-	f.view = build(f.paths, f.files, func(id string) (bool, time.Time) {
+	f.view = Build(f.paths, f.files, func(id string) (bool, time.Time) {
 		named[id] = true
 		s := f.sessions[id]
 		if s == nil || !s.known {

@@ -150,3 +150,21 @@ func TestNames(t *testing.T) {
 		}
 	}
 }
+
+func TestGraceLagS(t *testing.T) {
+	for _, tt := range []struct {
+		conf Conf
+		want int
+	}{
+		{DefaultConf(), 10},
+		{Conf{GateLagS: 1, HangMs: 2500}, 3},
+		{Conf{GateLagS: 5, HangMs: 2500}, 5},
+		{Conf{GateLagS: 1, HangMs: 10_000, TTLms: 40_000}, 40},
+		{Conf{GateLagS: 1, HangMs: 3_600_000}, 60},
+		{Conf{GateLagS: 1, HangMs: 10_000, Strict: true}, 1},
+	} {
+		if got := tt.conf.GraceLagS(); got != tt.want {
+			t.Errorf("GraceLagS of %s = %d, want %d", tt.conf.Encode(), got, tt.want)
+		}
+	}
+}

@@ -124,14 +124,6 @@ func Submit(ctx context.Context, st session.Store, f *Follower, cmd Cmd) (wait f
 	return func(ctx context.Context) (View, error) { return await(ctx, st, f, cmd, rev) }, nil
 }
 
-// CanSwitch reports whether a node can take over from the running master. If not,
-// why explains it.
-func (v *View) CanSwitch() (ok bool, why string) {
-	s := Situation{View: *v, Name: v.Register.Node}
-	to, why := s.successor("")
-	return to != nil, why
-}
-
 // await waits for the outcome of a command that was written at rev.
 func await(ctx context.Context, st session.Store, f *Follower, cmd Cmd, rev int64) (View, error) {
 	v, err := f.Wait(ctx, func(v View) bool {

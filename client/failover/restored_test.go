@@ -16,8 +16,8 @@ func TestRestored(t *testing.T) {
 		{"a long election", minute, minute + 1, minute + 1, false},
 		{"a late loss, then an election", minute, minute + 1, 2 * minute, false},
 		{"a loss recorded during a restore", 61 * minute, 61*minute + 1, 60 * minute, true},
-		{"0.5.0, a long election", 0, minute, minute, false},
-		{"0.5.0, a restore", 0, 60 * minute, 60 * minute, true},
+		{"no seen rev, a long election", 0, minute, minute, false},
+		{"no seen rev, a restore", 0, 60 * minute, 60 * minute, true},
 	} {
 		v := View{Epoch: tt.register, Register: Register{ReplID: "r"}, History: []Hist{{Epoch: 100, SeenRev: tt.seen, Rev: tt.record}}}
 		if got := v.Restored(); got != tt.want {

@@ -65,7 +65,7 @@ func runMortal(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	s, err := sentinel.New(sentinel.Config{Source: a, Self: a.Name(), Logger: log})
+	s, err := sentinel.New(sentinel.Config{Groups: []sentinel.Group{{Source: a, Self: a.Name()}}, Logger: log})
 	if err != nil {
 		return err
 	}

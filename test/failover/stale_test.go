@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
@@ -226,7 +227,7 @@ func (t *trial) decide(h *host) {
 		v = s.follow.View()
 		return v.Register.State != failover.Electing || len(v.Bids) == hosts && v.Alive() == hosts
 	})
-	if v.Register.State != failover.Electing || failover.Elect(&v, time.Hour, time.Hour).Winner != nil {
+	if v.Register.State != failover.Electing || policy.Elect(&v, time.Hour, time.Hour).Winner != nil {
 		return
 	}
 	t.decided = true

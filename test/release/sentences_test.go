@@ -24,7 +24,7 @@ var parsedSentences = []struct {
 		"server/internal/membership/links.go": 1,
 		"internal/readiness/view.go":          1,
 	}},
-	{"a Redis agent that gets a command", `"the switch to `, map[string]int{"client/failover/running.go": 6}},
+	{"a Redis agent that gets a command", `"the switch to `, map[string]int{"client/failover/policy/running.go": 6}},
 	{"the metrics of a Redis agent", "failsafe has no effect", map[string]int{
 		"client/failover/internal/promise/received.go": 1,
 		"client/failover/internal/promise/secret.go":   1,
@@ -32,7 +32,7 @@ var parsedSentences = []struct {
 	}},
 	{"the sweep of sessions", `"redis agent "`, map[string]int{"internal/livestate/agents.go": 1}},
 	{"a Redis agent after a master has stepped down", `"the other servers can't reach the master"`, map[string]int{
-		"client/failover/health.go": 1,
+		"client/failover/policy/cutoff.go": 1,
 	}},
 	{"a removed node", `"was removed from its cluster"`, map[string]int{"server/datadir/past.go": 1}},
 }

@@ -103,7 +103,7 @@ func agent(node, method, path string) *httptest.ResponseRecorder {
 		v.Nodes[1].Beat = time.Now()
 	})
 	answer := httptest.NewRecorder()
-	web.Handler(web.Config{Source: source, Self: node}).ServeHTTP(answer, httptest.NewRequest(method, path, http.NoBody))
+	web.Handler(web.Config{Groups: []web.Group{{Source: source, Self: node}}}).ServeHTTP(answer, httptest.NewRequest(method, path, http.NoBody))
 	return answer
 }
 

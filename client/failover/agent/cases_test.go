@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/client/session"
 )
@@ -353,7 +354,7 @@ func TestStaleIsRefused(t *testing.T) {
 	other.redis.Run()
 	stale.start()
 	stuck := g.await("all bids are there", func(v failover.View) bool { return v.Register.State == failover.Electing && len(v.Bids) == 3 })
-	if c := failover.Elect(&stuck, testTimeout, testTimeout); c.Winner != nil || stuck.Epoch <= v.Epoch {
+	if c := policy.Elect(&stuck, testTimeout, testTimeout); c.Winner != nil || stuck.Epoch <= v.Epoch {
 		t.Errorf("%+v", c)
 	}
 	if _, err := g.submit(failover.Cmd{Verb: failover.VerbSwitch, To: stale.name}); !errors.Is(err, failover.ErrRefused) {
@@ -492,7 +493,7 @@ func TestClientsOfALostMaster(t *testing.T) {
 // regardless of the step at which the new master's agent stops.
 func TestAgentEndsAtEachStep(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []failover.Kind{failover.FreezeAndBid, failover.WriteRegister, failover.Promote, failover.OpenGate} {
+	for _, kind := range []policy.Kind{policy.FreezeAndBid, policy.WriteRegister, policy.Promote, policy.OpenGate} {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
 			g := newGroup(t, 3, nil)
@@ -504,8 +505,8 @@ func TestAgentEndsAtEachStep(t *testing.T) {
 			var one atomic.Bool
 			for _, o := range g.others(m) {
 				o.stop()
-				o.cfg.Step = func(act failover.Action) error {
-					if act.Kind == kind && (kind != failover.WriteRegister || act.Next.State == failover.Promoting) && one.CompareAndSwap(false, true) {
+				o.cfg.Step = func(act policy.Action) error {
+					if act.Kind == kind && (kind != policy.WriteRegister || act.Next.State == failover.Promoting) && one.CompareAndSwap(false, true) {
 						ended <- o
 						return errors.New("stopped by the test")
 					}
@@ -519,7 +520,7 @@ func TestAgentEndsAtEachStep(t *testing.T) {
 			<-dead.ended
 			dead.cancel = nil
 			next, v2 := g.awaitMaster(v.Epoch)
-			if next == dead && kind != failover.OpenGate || next.redis.Do("GET", "a") != "1" {
+			if next == dead && kind != policy.OpenGate || next.redis.Do("GET", "a") != "1" {
 				t.Errorf("%s is the master in %+v", next.name, v2.Register)
 			}
 			dead.cfg.Step = nil

@@ -7,6 +7,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/internal/sleep"
 )
@@ -52,7 +53,7 @@ func interruptAfterStop(ctx, stopped context.Context, interrupt func()) {
 // If all agents stop at once, the master may choose this node at any moment. A switch that
 // loses its target looks like a crash. So a replica ends its session only if the register is
 // unchanged, just as a switch begins only if that session exists.
-func (a *Agent) leave(ctx context.Context, s *failover.Situation) bool {
+func (a *Agent) leave(ctx context.Context, s *policy.Situation) bool {
 	r := &s.View.Register
 	switching := r.State == failover.Switching
 	switch {

@@ -134,15 +134,14 @@ func writeInPlace(path string, object []byte) error {
 // sealFormat is the start of a sealed object, with the checksum of the original.
 const sealFormat = `{"crc":"%08x",`
 
-// seal adds a checksum to a JSON object with at least one field, and pads it to a sector. Agents
-// up to 0.6.0 ignore both.
+// seal adds a checksum to a JSON object with at least one field, and pads it to a sector.
 func seal(object []byte) []byte {
 	sealed := fmt.Appendf(nil, sealFormat+"%s", crc32.ChecksumIEEE(object), object[1:])
 	return fmt.Appendf(nil, "%-*s", sector, sealed)
 }
 
-// unseal reverses seal. It returns nil if data is damaged. The records of agents up to 0.6.0 are
-// shorter, and have no seal.
+// unseal reverses seal. It returns nil if data is damaged. A stored record that is shorter
+// than a sector has no seal.
 func unseal(data []byte) []byte {
 	if len(data) < sector {
 		return data

@@ -2,7 +2,7 @@
 // 'doozer redis agent'. It is not meant for use outside doozer.
 //
 // An agent registers its Redis, keeps the master's gate open while that is allowed,
-// detects the loss of a master, and carries out its part of a failover. failover.Decide
+// detects the loss of a master, and carries out its part of a failover. policy.Decide
 // chooses each action; this package executes it.
 //
 //	a, err := agent.Open(ctx, agent.Config{Store: c, Group: "g", Name: "n1", Redis: "127.0.0.1:6379"})

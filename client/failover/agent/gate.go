@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/client/failover/replica"
 	"github.com/doozer-store/doozer/internal/sleep"
 )
@@ -109,6 +110,7 @@ func (k *gatekeeper) open(ctx context.Context, v *failover.View) error {
 	whileOpen, closed := context.WithCancel(ctx)
 	k.wg.Go(func() {
 		<-g.Ended()
+		k.log.Debug("the gate has ended", "cause", g.Err())
 		closed()
 		k.wake()
 		k.rejectWrites(ctx)
@@ -166,7 +168,7 @@ func (k *gatekeeper) attach(ctx context.Context, v *failover.View, n int) (*repl
 // port to check, since they may be the connections of another gate.
 func (k *gatekeeper) firstSize(v *failover.View) int {
 	replicas, _ := k.state.info.replicas()
-	return v.GateSize(replicas)
+	return policy.GateSize(v, replicas)
 }
 
 // check fits an open gate to the replicas in the state, which must be new. It also restores
@@ -179,10 +181,10 @@ func (k *gatekeeper) check(ctx context.Context, v *failover.View) error {
 	}
 	replicas, portless := k.state.info.replicas()
 	for range portless - k.gate.Size() {
-		replicas = append(replicas, failover.UnknownHost+":0")
+		replicas = append(replicas, policy.UnknownHost+":0")
 	}
-	k.outside = v.Outside(replicas)
-	size := v.GateSize(replicas)
+	k.outside = policy.Outside(v, replicas)
+	size := policy.GateSize(v, replicas)
 	growing, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
 	growErr := k.gate.Grow(growing, k.redis.target, size)
@@ -266,7 +268,7 @@ const (
 
 // attachAhead starts to attach a gate if act permits this Redis, which is already a
 // master, to accept writes.
-func (k *gatekeeper) attachAhead(ctx context.Context, v *failover.View, act failover.Action) {
+func (k *gatekeeper) attachAhead(ctx context.Context, v *failover.View, act policy.Action) {
 	own := k.state.own
 	if act.Next.State != failover.Running || act.Next.Node != k.cfg.Name || k.gate != nil || k.ready != nil || !own.Up || !own.Master || !own.Backlog {
 		return

@@ -12,7 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/client/failover/replica"
 )
@@ -25,8 +25,8 @@ func TestGateIsAttachedFirst(t *testing.T) {
 	const n = 3
 	var old atomic.Int64 // connections that were attached ahead of time
 	g := newGroupWith(t, n, nil, func(nd *node) {
-		nd.cfg.Step = func(act failover.Action) error {
-			if r := nd.agent.gate.ready; r != nil && act.Kind == failover.OpenGate {
+		nd.cfg.Step = func(act policy.Action) error {
+			if r := nd.agent.gate.ready; r != nil && act.Kind == policy.OpenGate {
 				<-r.done
 				if r.gate != nil {
 					old.Store(n)
@@ -111,7 +111,7 @@ func TestEndedGateRejectsWrites(t *testing.T) {
 	t.Parallel()
 	var busy atomic.Bool
 	g := newGroupWith(t, 1, nil, func(n *node) {
-		n.cfg.Step = func(failover.Action) error {
+		n.cfg.Step = func(policy.Action) error {
 			if busy.Load() {
 				<-t.Context().Done()
 			}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/keys"
@@ -48,12 +49,12 @@ func TestTargetStaysForSwitch(t *testing.T) {
 		}
 		defer own.Close()
 		id := own.ID()
-		write := func(state failover.State, to string) *failover.Situation {
+		write := func(state failover.State, to string) *policy.Situation {
 			r := failover.Register{State: state, Node: "n2", To: to}
 			epoch := put(t, st, a.paths.Register(), r.Encode())
-			return &failover.Situation{Session: id, View: failover.View{Register: r, Epoch: epoch, Fresh: true}}
+			return &policy.Situation{Session: id, View: failover.View{Register: r, Epoch: epoch, Fresh: true}}
 		}
-		for _, s := range []*failover.Situation{write(failover.Running, ""), write(failover.Switching, "n1")} {
+		for _, s := range []*policy.Situation{write(failover.Running, ""), write(failover.Switching, "n1")} {
 			if a.leave(t.Context(), s) {
 				t.Errorf("the agent leaves while its view is %s", s.View.Register.State)
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/internal/position"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/client/session"
 )
 
@@ -23,7 +24,7 @@ func (g *group) awaitStuck(after int64, nodes ...*node) {
 	v := g.await("all bids are there", func(v failover.View) bool {
 		return v.Epoch > after && (v.Register.State != failover.Electing || len(v.Bids) == len(nodes))
 	})
-	if c := failover.Elect(&v, time.Hour, time.Hour); v.Register.State != failover.Electing || c.Winner != nil {
+	if c := policy.Elect(&v, time.Hour, time.Hour); v.Register.State != failover.Electing || c.Winner != nil {
 		g.t.Fatalf("%s %s, winner %+v", v.Register.State, v.Register.Node, c.Winner)
 	}
 }

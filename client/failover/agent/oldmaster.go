@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/client/failover/replica"
 	"github.com/doozer-store/doozer/internal/backoff"
 )
@@ -111,10 +112,10 @@ func (o *oldMaster) keepOut(ctx context.Context, n *failover.NodeView) bool {
 // group has replaced. It must have the mark of n's agent, since the address may belong to another
 // process by now, or the process to another group. And the store must confirm the view, which may
 // not show that n's agent has returned, or that n has become the master again.
-func (o *oldMaster) isOldMaster(ctx context.Context, c *replica.Conn, n *failover.NodeView, own *failover.Own) bool {
+func (o *oldMaster) isOldMaster(ctx context.Context, c *replica.Conn, n *failover.NodeView, own *policy.Own) bool {
 	v := o.f.View()
 	demoted := own.Fenced && n.Name == v.Register.Prev
-	ours := (own.Master || demoted) && v.Knows(own)
+	ours := (own.Master || demoted) && policy.Knows(&v, own)
 	if !ours || !abandoned(&v, n.Name) {
 		return false
 	}

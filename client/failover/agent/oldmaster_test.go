@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/client/failover/redistest"
 )
 
@@ -81,8 +82,8 @@ func TestOldMasterWithoutAgent(t *testing.T) {
 	next.st.Heal()
 
 	// An attempt to save the writes fails after it has promoted the server.
-	m.cfg.Step = func(act failover.Action) error {
-		if act.Kind == failover.Save && !m.agent.state.own.Master {
+	m.cfg.Step = func(act policy.Action) error {
+		if act.Kind == policy.Save && !m.agent.state.own.Master {
 			m.redis.Try("REPLICAOF", "NO", "ONE")
 			m.agent.state.reread(t.Context(), &v)
 		}

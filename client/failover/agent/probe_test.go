@@ -12,6 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/internal/process"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/client/failover/replica"
 )
 
@@ -54,16 +55,16 @@ func TestSilentAfterScriptKill(t *testing.T) {
 // election is going.
 func TestStatusNote(t *testing.T) {
 	t.Parallel()
-	s := &failover.Situation{View: failover.View{Register: failover.Register{State: failover.Electing}}}
-	act := &failover.Action{Kind: failover.Idle, Why: "no bids"}
+	s := &policy.Situation{View: failover.View{Register: failover.Register{State: failover.Electing}}}
+	act := &policy.Action{Kind: policy.Idle, Why: "no bids"}
 	for _, tt := range []struct {
-		own  failover.Own
+		own  policy.Own
 		want string
 	}{
-		{failover.Own{Up: true}, "no bids"},
-		{failover.Own{Up: true, Loading: true}, "Redis is loading its data"},
-		{failover.Own{Dead: true, RunID: "1"}, "the Redis process has exited"},
-		{failover.Own{Dead: true, RunID: "2"}, killedWhy},
+		{policy.Own{Up: true}, "no bids"},
+		{policy.Own{Up: true, Loading: true}, "Redis is loading its data"},
+		{policy.Own{Dead: true, RunID: "1"}, "the Redis process has exited"},
+		{policy.Own{Dead: true, RunID: "2"}, killedWhy},
 	} {
 		a := &Agent{state: &state{own: tt.own}, killer: killer{ended: "2"}}
 		if got := a.statusNote(s, act); got != tt.want {
@@ -74,8 +75,8 @@ func TestStatusNote(t *testing.T) {
 
 func TestStatusNoteOfCopy(t *testing.T) {
 	t.Parallel()
-	a := &Agent{state: &state{own: failover.Own{Up: true}}}
-	if got := a.statusNote(&failover.Situation{}, &failover.Action{Kind: failover.Save}); !strings.Contains(got, "it is saving data") {
+	a := &Agent{state: &state{own: policy.Own{Up: true}}}
+	if got := a.statusNote(&policy.Situation{}, &policy.Action{Kind: policy.Save}); !strings.Contains(got, "it is saving data") {
 		t.Errorf("the note during a copy is %q", got)
 	}
 }
@@ -96,7 +97,7 @@ func TestKillOnce(t *testing.T) {
 	if why := k.obstacle(&p); !strings.HasPrefix(why, "process 0: ") {
 		t.Errorf("after an attempt: %q", why)
 	}
-	if k.killed(&failover.Own{Dead: true, RunID: "1"}) {
+	if k.killed(&policy.Own{Dead: true, RunID: "1"}) {
 		t.Error("a process that got no signal counts as killed")
 	}
 	p.runID = "2"

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -23,7 +24,7 @@ func newFailsafeGroup(t *testing.T, nodes int) *group {
 		}
 		n.cfg.Web = lis.Addr().String()
 		n.started = func(a *Agent) {
-			s := &http.Server{Handler: a.Promise()}
+			s := &http.Server{Handler: Promises(func(string) *Agent { return a })}
 			go s.Serve(lis) // ends with Close
 			t.Cleanup(func() { s.Close() })
 		}
@@ -79,7 +80,7 @@ func TestFailsafe(t *testing.T) {
 	})
 	m.until("its view is fresh, but promises no failover", func() bool {
 		v := m.agent.View()
-		_, why := v.CanFailOver()
+		_, why := policy.CanFailOver(&v)
 		return v.Fresh && strings.Contains(why, "the store")
 	})
 	// Writes stop if one of the other agents does not promise.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/internal/stall"
 )
 
@@ -52,7 +53,7 @@ func (f *fenceCheck) check(ctx context.Context, v *failover.View, joined bool) s
 	if file == "" {
 		f.warning = ""
 		r := &v.Register
-		if f.state.own.Master && !(r.Node == f.cfg.Name && r.RunID == f.state.own.RunID) && !v.Knows(&f.state.own) {
+		if f.state.own.Master && !(r.Node == f.cfg.Name && r.RunID == f.state.own.RunID) && !policy.Knows(v, &f.state.own) {
 			return "it runs as a master without a configuration file; start it with --replicaof '127.0.0.1 0'"
 		}
 		return ""

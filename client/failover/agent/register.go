@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/internal/promise"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/client/session"
 )
 
@@ -30,7 +31,7 @@ func (a *Agent) register(ctx context.Context, v *failover.View) error {
 	}
 	want := failover.Node{
 		Name: a.cfg.Name, Addr: a.cfg.Announce, Session: id, Agent: a.cfg.Sentinel, Web: a.cfg.Web,
-		Priority: a.setup.priority(), Instance: a.instance, Host: hostname(), Version: a.cfg.Version, RunID: a.state.synced, Signs: true,
+		Priority: a.setup.priority(), Instance: a.instance, Host: hostname(), Version: a.cfg.Version, RunID: a.state.synced,
 		TTLms:    a.s.TTL().Milliseconds(),
 		AgentTLS: a.cfg.SentinelTLS != nil, Electors: a.electors(v), Redis: a.registration.node.Redis,
 		Unannounced: a.setup.settings["replica-announced"] == "no",
@@ -82,7 +83,7 @@ func (r *registration) update(ctx context.Context, v *failover.View, want failov
 		}
 	}
 	// An election without a history compares the data itself.
-	if own := &r.state.own; !there && v.Register.ReplID != "" && !v.Restored() && own.Up && own.Keys > 0 && !v.Knows(own) {
+	if own := &r.state.own; !there && v.Register.ReplID != "" && !v.Restored() && own.Up && own.Keys > 0 && !policy.Knows(v, own) {
 		return fmt.Errorf("%w: %d keys that are not a copy of group %s; make sure that it is the right server, and start it without its files",
 			ErrForeignData, own.Keys, v.Group)
 	}

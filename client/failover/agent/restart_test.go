@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -214,10 +215,10 @@ func TestCopyIsRecordedBeforeWrites(t *testing.T) {
 		close(held)
 		<-resume
 	})
-	next.cfg.Step = func(act failover.Action) error {
-		if act.Kind == failover.Replicate {
+	next.cfg.Step = func(act policy.Action) error {
+		if act.Kind == policy.Replicate {
 			hold()
-		} else if file := next.record(); act.Kind == failover.OpenGate && !file.Old {
+		} else if file := next.record(); act.Kind == policy.OpenGate && !file.Old {
 			t.Errorf("the gate opens, but the append-only file counts as current: %+v", file)
 		}
 		return nil

@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/client/failover/replica"
 )
 
@@ -200,9 +200,9 @@ func (in info) int(name string) int64 {
 // noReplID is the value that Redis reports for no history.
 const noReplID = "0000000000000000000000000000000000000000"
 
-// own converts INFO to a failover.Own.
-func (in info) own() failover.Own {
-	o := failover.Own{
+// own converts INFO to a policy.Own.
+func (in info) own() policy.Own {
+	o := policy.Own{
 		Up: true, RunID: in["run_id"], Loading: in["loading"] == "1" || in["async_loading"] == "1",
 		Master: in["role"] == "master", Backlog: in["repl_backlog_active"] == "1",
 		ReplID: in["master_replid"], ReplID2: in["master_replid2"],

@@ -63,7 +63,7 @@ func updateSoundness(dir string, in info) {
 	r.wait()
 }
 
-// An agent finds a replica that has had errors, as after an upgrade from 0.3.0.
+// An agent finds a replica that has had errors before its start.
 func TestInheritedErrors(t *testing.T) {
 	for _, tt := range []struct {
 		errors           string // the counter in each INFO
@@ -199,7 +199,7 @@ func TestUnsoundReplicaIsTheLastResort(t *testing.T) {
 	g.awaitReady(master) // it had the group's data, so it has no note
 }
 
-// The target's agent may not have noticed yet. If it is of 0.3.0, earlier errors don't count.
+// The target's agent may not have noticed yet. If it has published no count, earlier errors don't count.
 func TestHandOverChecksTheTarget(t *testing.T) {
 	t.Parallel()
 	master, target := redistest.Start(t), redistest.Start(t, "databases 1")
@@ -216,6 +216,6 @@ func TestHandOverChecksTheTarget(t *testing.T) {
 	}
 	h.resume(t.Context(), false)
 	if _, _, err := h.transfer(t.Context(), to, &failover.Stat{}, false); err != nil {
-		t.Errorf("with an agent of 0.3.0: %v", err)
+		t.Errorf("without a published count: %v", err)
 	}
 }

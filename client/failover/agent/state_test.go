@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/internal/position"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/client/failover/replica"
 	"github.com/doozer-store/doozer/internal/stall"
@@ -49,7 +50,7 @@ func TestPartialCopy(t *testing.T) {
 			a := newState(testEnv(t, replica.Target{Addr: r.Addr}))
 			v := &failover.View{Conf: failover.DefaultConf()}
 			slow(&v.Conf)
-			look := func() failover.Own {
+			look := func() policy.Own {
 				if err := a.reread(t.Context(), v); err != nil {
 					t.Fatal(err)
 				}
@@ -213,7 +214,7 @@ func TestMemoryOfCopies(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := newRecorder(t)
 			for _, s := range steps {
-				own := failover.Own{RunID: s.run, ReplID: "r", Log: s.what != "the file is off", Master: s.source == "", Source: s.source, Link: s.link}
+				own := policy.Own{RunID: s.run, ReplID: "r", Log: s.what != "the file is off", Master: s.source == "", Source: s.source, Link: s.link}
 				if err := m.Update(ledBy("a"), &own, position.Info{Rewriting: s.writing, Received: s.received}); err != nil {
 					t.Fatal(err)
 				}

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/internal/wait"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/client/failover/replica"
 	"github.com/doozer-store/doozer/internal/sleep"
 )
@@ -26,7 +26,7 @@ type witness struct {
 // sighting is what a witness knows about the master of an epoch.
 type sighting struct {
 	epoch    int64
-	occupant failover.Occupant
+	occupant policy.Occupant
 	silent   bool // nobody has answered for too long
 }
 
@@ -73,17 +73,17 @@ func (w *witness) report(s sighting) {
 
 // occupant judges the result of ask. A master that is slow, or refuses the agent's login, still
 // accepts the connection. Its replicas must go on, or they might never complete their handshake.
-func occupant(before failover.Occupant, isMaster bool, err error) failover.Occupant {
+func occupant(before policy.Occupant, isMaster bool, err error) policy.Occupant {
 	op, _ := errors.AsType[*net.OpError](err)
 	switch {
 	case op != nil && op.Op == "dial":
-		return failover.Nobody
+		return policy.Nobody
 	case err != nil:
 		return before
 	case isMaster:
-		return failover.TheMaster
+		return policy.TheMaster
 	}
-	return failover.Stranger
+	return policy.Stranger
 }
 
 // answered reports whether a server has answered ask. One that rejects the agent's password or

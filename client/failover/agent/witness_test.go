@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/client/failover/replica"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
@@ -85,7 +86,7 @@ func TestStranger(t *testing.T) {
 	m.redis.Kill()
 	m.redis.Append("replicaof no one")
 	m.redis.Run()
-	o.until("it has seen the other process", func() bool { return o.agent.witness.saw(v.Epoch).occupant == failover.Stranger })
+	o.until("it has seen the other process", func() bool { return o.agent.witness.saw(v.Epoch).occupant == policy.Stranger })
 	o.until("it is fenced", func() bool { return o.redis.Info("master_port") == fencePort })
 }
 
@@ -93,15 +94,15 @@ func TestOccupant(t *testing.T) {
 	for _, tt := range []struct {
 		isMaster bool
 		err      error
-		want     failover.Occupant
+		want     policy.Occupant
 	}{
-		{true, nil, failover.TheMaster},
-		{false, nil, failover.Stranger},
-		{false, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}, failover.Nobody},
-		{false, &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}, failover.TheMaster},
-		{false, replica.Refusal("WRONGPASS"), failover.TheMaster},
+		{true, nil, policy.TheMaster},
+		{false, nil, policy.Stranger},
+		{false, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}, policy.Nobody},
+		{false, &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}, policy.TheMaster},
+		{false, replica.Refusal("WRONGPASS"), policy.TheMaster},
 	} {
-		if got := occupant(failover.TheMaster, tt.isMaster, tt.err); got != tt.want {
+		if got := occupant(policy.TheMaster, tt.isMaster, tt.err); got != tt.want {
 			t.Errorf("%+v: got %d", tt, got)
 		}
 	}

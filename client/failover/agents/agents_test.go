@@ -19,6 +19,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/agent"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
@@ -140,7 +141,10 @@ func TestSentinelFailover(t *testing.T) {
 	defer f.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
-	v, err := f.Wait(ctx, func(v failover.View) bool { ok, _ := v.CanSwitch(); return ok && v.Register.State == failover.Running })
+	v, err := f.Wait(ctx, func(v failover.View) bool {
+		ok, _ := policy.CanSwitch(&v)
+		return ok && v.Register.State == failover.Running
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

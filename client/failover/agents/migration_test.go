@@ -17,6 +17,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/agent"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
@@ -65,7 +66,7 @@ func TestBackToSentinel(t *testing.T) {
 	late, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	ready := func(v failover.View) bool {
-		ok, _ := v.CanSwitch()
+		ok, _ := policy.CanSwitch(&v)
 		return ok && v.Register.State == failover.Running
 	}
 	if _, err := f.Wait(late, ready); err != nil {

@@ -4,8 +4,8 @@ import (
 	"log/slog"
 	"testing"
 
-	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/agent"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/client/fakestore"
 )
@@ -21,7 +21,7 @@ func TestChangedOutlivesAgent(t *testing.T) {
 		changed := r.Changed()
 		stop := make(chan struct{})
 		stopped := make(chan error)
-		r.cfg.Step = func(act failover.Action) error { <-stop; return agent.ErrTaken } // stops the agent
+		r.cfg.Step = func(act policy.Action) error { <-stop; return agent.ErrTaken } // stops the agent
 		go func() { stopped <- r.run(t.Context()) }()
 		<-changed
 		changed = r.Changed()

@@ -3,7 +3,6 @@ package replica
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"os"
@@ -43,35 +42,6 @@ func TestCopy(t *testing.T) {
 				t.Errorf("it loaded %s", got)
 			}
 		})
-	}
-}
-
-// In each stream, the gate ends at "|", and the result at ".".
-func TestTrimExpirations(t *testing.T) {
-	for _, commands := range []string{
-		"| . DEL UNLINK PING SELECT HDEL PUBLISH",
-		"SET DEL | . DEL",
-		"SET | DEL SET . DEL",
-		"SET | . MULTI DEL DEL EXEC",
-		"| MULTI SET DEL EXEC . DEL",
-		"MULTI DEL | DEL EXEC . DEL",
-		"| DEL MULTI SET .",
-	} {
-		var stream, want []byte
-		keep := 0
-		for name := range strings.FieldsSeq(commands) {
-			switch name {
-			case "|":
-				keep = len(stream)
-			case ".":
-				want = stream
-			default:
-				stream = fmt.Appendf(stream, "*1\r\n$%d\r\n%s\r\n", len(name), name)
-			}
-		}
-		if got := TrimExpirations(stream, int64(keep)); !bytes.Equal(got, want) {
-			t.Errorf("%s: got %q, want %q", commands, got, want)
-		}
 	}
 }
 

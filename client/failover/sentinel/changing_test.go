@@ -34,7 +34,7 @@ func TestChanging(t *testing.T) {
 func TestUnannounced(t *testing.T) {
 	src := three()
 	src.Change(func(v *failover.View) { v.Nodes[1].Unannounced = true })
-	w := dial(t, serve(t, Config{Source: src, Self: "n1"}))
+	w := dial(t, serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}}))
 	w.send(cmd("SENTINEL replicas g1") + cmd("PING"))
 	if got := readTo(t, w, "+PONG\r\n"); strings.Contains(got, "10.0.0.2") || !strings.Contains(got, "fd00::3") {
 		t.Errorf("got %q", got)

@@ -33,9 +33,9 @@ func startGroup(t *testing.T) *group {
 	g.src = viewtest.New(g.a.Addr, g.b.Addr)
 	stale := viewtest.New(g.a.Addr, g.b.Addr)
 	stale.Change(func(v *failover.View) { v.Fresh = false })
-	g.sentinels = append(g.sentinels, viewtest.Refusing(t), serve(t, Config{Source: stale, Self: "n1"}))
+	g.sentinels = append(g.sentinels, viewtest.Refusing(t), serve(t, Config{Groups: []Group{{Source: stale, Self: "n1"}}}))
 	for _, self := range []string{"n1", "n2"} {
-		addr := serve(t, Config{Source: g.src, Self: self})
+		addr := serve(t, Config{Groups: []Group{{Source: g.src, Self: self}}})
 		g.sentinels = append(g.sentinels, addr)
 	}
 	for _, src := range []*viewtest.Source{g.src, stale} {
@@ -171,8 +171,8 @@ func cli(t *testing.T, addr, stdin string, args ...string) string {
 // TestRedisCLI checks redis-cli, also with the options that change the protocol.
 func TestRedisCLI(t *testing.T) {
 	src := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
-	addr := serve(t, Config{Source: src, Self: "n1"})
-	secret := serve(t, Config{Source: src, Self: "n1", Password: "secret"})
+	addr := serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}})
+	secret := serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, Password: "secret"})
 	words := func(line string) []string { return strings.Fields(line) }
 	for _, tt := range []struct {
 		addr, args, stdin, want string
@@ -213,7 +213,7 @@ func TestRedisCLI(t *testing.T) {
 func TestRedisCLISubscribes(t *testing.T) {
 	need.Program(t, "redis-cli")
 	src := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
-	_, port, _ := net.SplitHostPort(serve(t, Config{Source: src, Self: "n1"}))
+	_, port, _ := net.SplitHostPort(serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}}))
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "redis-cli", "-p", port, "psubscribe", "+switch*")

@@ -47,7 +47,7 @@ func commands() map[string]command {
 	}
 }
 
-// peerCommand is agent.PromiseCommand in lower case.
+// peerCommand is promise.Command in lower case.
 const peerCommand = "doozer.promise"
 
 // peer handles a request of another agent.

@@ -4,10 +4,10 @@
 // The server speaks the part of the Sentinel protocol that clients use, and answers from
 // a failover.ViewSource. The name of the master is the name of the group.
 //
-//	srv, err := sentinel.New(sentinel.Config{Source: agent, Self: "n1"})
+//	srv, err := sentinel.New(sentinel.Config{Groups: []sentinel.Group{{Source: agent, Self: "n1"}}})
 //	go srv.Serve(lis)
 //
-// One server can answer for several groups (NewForGroups), as a Sentinel does for
+// One server can answer for several groups, as a Sentinel does for
 // several masters. For TLS, use a TLS listener.
 //
 // # Commands

@@ -43,7 +43,7 @@ func FuzzConnection(f *testing.F) {
 	f.Fuzz(func(t *testing.T, input []byte, password, stale bool) {
 		src := three()
 		src.Change(func(v *failover.View) { v.Fresh = !stale })
-		cfg := Config{Source: src, Self: "n1", Hold: -1}
+		cfg := Config{Groups: []Group{{Source: src, Self: "n1"}}, Hold: -1}
 		if password {
 			cfg.Password = "secret"
 		}

@@ -14,7 +14,7 @@ func twoGroups(t *testing.T, hold time.Duration) (g1, g2 *viewtest.Source, srv *
 	g1 = viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
 	g2 = viewtest.New("10.0.0.1:6380", "10.0.0.2:6380")
 	g2.Change(func(v *failover.View) { v.Group = "g2" })
-	srv, err := NewForGroups(Config{Hold: hold}, []Group{{Source: g1, Self: "n1"}, {Source: g2, Self: "n2"}})
+	srv, err := New(Config{Groups: []Group{{Source: g1, Self: "n1"}, {Source: g2, Self: "n2"}}, Hold: hold})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ const switched = `"g1~10.0.0.1~6379~10.0.0.2~6379"`
 // TestSubscribe checks subscriptions and messages byte for byte in RESP2.
 func TestSubscribe(t *testing.T) {
 	src := three()
-	w := dial(t, serve(t, Config{Source: src, Self: "n1"}))
+	w := dial(t, serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}}))
 	w.send(cmd("SUBSCRIBE +switch-master other") + cmd("PSUBSCRIBE +sw* [-+]sdown [") + cmd("PING") + cmd("PING x") + cmd("INFO"))
 	w.want(`*3 "subscribe" "+switch-master" :1 *3 "subscribe" "other" :2 *3 "psubscribe" "+sw*" :3 *3 "psubscribe" "[-+]sdown" :4 *3 "psubscribe" "[" :5`)
 	w.want(`*2 "pong" "" *2 "pong" "x"`)
@@ -38,7 +38,7 @@ func TestSubscribe(t *testing.T) {
 // are answered between them.
 func TestSubscribeRESP3(t *testing.T) {
 	src := three()
-	w := dial(t, serve(t, Config{Source: src, Self: "n1"}))
+	w := dial(t, serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}}))
 	w.send(cmd("HELLO 3") + cmd("SUBSCRIBE +switch-master") + cmd("SENTINEL get-master-addr-by-name g1"))
 	w.want(`%6 "server" "redis" "version" "7.0.15" "proto" :3 "id" :1 "mode" "sentinel" "modules" *0 >3 "subscribe" "+switch-master" :1 *2 "10.0.0.1" "6379"`)
 	src.Run("n2")
@@ -51,7 +51,7 @@ func TestSubscribeRESP3(t *testing.T) {
 // and subscribing.
 func TestSubscribeLate(t *testing.T) {
 	src := three()
-	addr := serve(t, Config{Source: src, Self: "n1"})
+	addr := serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}})
 	w := dial(t, addr)
 	w.send(cmd("PING"))
 	w.want("+PONG")
@@ -66,7 +66,7 @@ func TestSubscribeLate(t *testing.T) {
 // although the other half reads nothing.
 func TestManySubscribers(t *testing.T) {
 	src := three()
-	addr := serve(t, Config{Source: src, Self: "n1"})
+	addr := serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}})
 	var all []*wire
 	for range 100 {
 		w := dial(t, addr)

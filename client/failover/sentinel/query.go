@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/policy"
 )
 
 // electing reports whether the group is choosing a new master.
@@ -252,7 +253,7 @@ func (c *conn) sentinels(v view) {
 
 // ckquorum handles SENTINEL CKQUORUM.
 func (c *conn) ckquorum(v view) {
-	if ok, why := v.CanFailOver(); !ok {
+	if ok, why := policy.CanFailOver(&v.View); !ok {
 		c.out.fail("NOQUORUM %d usable Sentinels. No failover is possible: %s", v.Alive(), why)
 		return
 	}
@@ -328,7 +329,7 @@ func btoi(b bool) int {
 // replies when the switch begins. mu is held.
 func (c *conn) failover(g *groupState, v view) {
 	const busy = "INPROG Failover already in progress"
-	able, why := v.CanSwitch()
+	able, why := policy.CanSwitch(&v.View)
 	switch {
 	case !hasMaster(v.View):
 		c.out.fail("ERR No such master with that name")

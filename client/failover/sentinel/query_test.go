@@ -61,7 +61,7 @@ func TestQueries(t *testing.T) {
 		v.Nodes[2].Alive = false
 		v.Nodes[2].Stat.Link = "down"
 	})
-	addr := serve(t, Config{Source: src, Self: "n1"})
+	addr := serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}})
 	two, dead := `"ip" "10.0.0.2" "port" "6379"`, `"ip" "fd00::3" "port" "6379"`
 	tests := []struct{ send, want string }{
 		{"SENTINEL GET-MASTER-ADDR-BY-NAME g1", `*2 "10.0.0.1" "6379"`},
@@ -115,7 +115,7 @@ func TestHealth(t *testing.T) {
 		v.Nodes[1].Alive = false
 		v.Nodes[2].Alive = false
 	})
-	w := dial(t, serve(t, Config{Source: src, Self: "n1"}))
+	w := dial(t, serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}}))
 	w.send(cmd("SENTINEL master g1"))
 	w.want("*42 " + masterEntry(`"ip" "10.0.0.1" "port" "6379"`, run1, "s_down,master", "11"))
 	w.send(cmd("SENTINEL ckquorum g1"))
@@ -124,7 +124,7 @@ func TestHealth(t *testing.T) {
 
 // TestInfo checks the format of INFO that redis_exporter and clients read.
 func TestInfo(t *testing.T) {
-	w := dial(t, serve(t, Config{Source: three(), Self: "n1"}))
+	w := dial(t, serve(t, Config{Groups: []Group{{Source: three(), Self: "n1"}}}))
 	for section, want := range map[string]string{
 		"server": "# Server\r\nredis_version:7.0.15\r\nredis_mode:sentinel\r\n\r\n",
 		"sentinel": "# Sentinel\r\nsentinel_masters:1\r\nsentinel_tilt:0\r\nsentinel_running_scripts:0\r\nsentinel_scripts_queue_length:0\r\n" +
@@ -153,7 +153,7 @@ func TestInfo(t *testing.T) {
 // existing and new connections.
 func TestStale(t *testing.T) {
 	src := three()
-	addr := serve(t, Config{Source: src, Self: "n1", Hold: time.Hour})
+	addr := serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, Hold: time.Hour})
 	asks, listens := dial(t, addr), dial(t, addr)
 	listens.send(cmd("SUBSCRIBE +switch-master"))
 	listens.want(`*3 "subscribe" "+switch-master" :1`)
@@ -180,7 +180,7 @@ func TestStale(t *testing.T) {
 // result.
 func TestHold(t *testing.T) {
 	src := three()
-	addr := serve(t, Config{Source: src, Self: "n1", Hold: time.Hour})
+	addr := serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, Hold: time.Hour})
 	for _, q := range []struct{ send, want string }{
 		{"SENTINEL get-master-addr-by-name g1", `*2 "10.0.0.2" "6379"`},
 		{"SENTINEL get-primary-addr-by-name g1", `*2 "10.0.0.2" "6379"`},
@@ -217,7 +217,7 @@ func TestHold(t *testing.T) {
 func TestElecting(t *testing.T) {
 	src := three()
 	for _, hold := range []time.Duration{-1, time.Millisecond} {
-		w := dial(t, serve(t, Config{Source: src, Self: "n1", Hold: hold}))
+		w := dial(t, serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, Hold: hold}))
 		src.Run("n1")
 		src.Change(func(v *failover.View) { v.Epoch = 11 })
 		src.Elect()
@@ -235,7 +235,7 @@ func TestNoMasterEver(t *testing.T) {
 		v.Register = failover.Register{}
 		v.Epoch = 0
 	})
-	w := dial(t, serve(t, Config{Source: src, Self: "n1", Hold: time.Hour}))
+	w := dial(t, serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, Hold: time.Hour}))
 	w.send(cmd("SENTINEL get-master-addr-by-name g1") + cmd("SENTINEL masters") +
 		cmd("SENTINEL master g1") + cmd("SENTINEL replicas g1") + cmd("SENTINEL sentinels g1"))
 	w.want("*-1 *0 -ERR~No~such~master~with~that~name *0 *0")
@@ -289,7 +289,7 @@ func TestFailover(t *testing.T) {
 			if tt.change != nil {
 				src.Change(tt.change)
 			}
-			srv, err := NewForGroups(Config{}, []Group{{Source: src, Self: "n2", Switcher: sw}})
+			srv, err := New(Config{Groups: []Group{{Source: src, Self: "n2", Switcher: sw}}})
 			if err != nil {
 				t.Fatal(err)
 			}

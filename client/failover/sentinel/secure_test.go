@@ -58,7 +58,7 @@ func TestPasswordAsSentinel(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			theirs := realSentinel(t, tt.lines...)
-			ours := serve(t, Config{Source: viewtest.New("10.0.0.1:6379"), Self: "n1", Auth: auth(func() (string, string) { return tt.user, tt.password })})
+			ours := serve(t, Config{Groups: []Group{{Source: viewtest.New("10.0.0.1:6379"), Self: "n1"}}, Auth: auth(func() (string, string) { return tt.user, tt.password })})
 			for _, line := range []string{
 				"PING", "HELLO 3", "AUTH secret", "AUTH wrong", "AUTH default secret", "AUTH default wrong",
 				"AUTH app secret", "AUTH app wrong", "AUTH joe secret", "AUTH", "AUTH a b c", "HELLO 2 AUTH default wrong", "HELLO 2 AUTH app wrong",
@@ -96,7 +96,7 @@ func TestTLSAndPassword(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	srv, err := New(Config{Source: viewtest.New(master), Self: "n1", Auth: auth(func() (string, string) { return "app", password.Load().(string) })})
+	srv, err := New(Config{Groups: []Group{{Source: viewtest.New(master), Self: "n1"}}, Auth: auth(func() (string, string) { return "app", password.Load().(string) })})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/internal/backoff"
 	"github.com/doozer-store/doozer/internal/sleep"
 )
@@ -18,11 +17,8 @@ import (
 // Config configures a Server. The zero value of every field except Source means its
 // default.
 type Config struct {
-	// Source provides the views of the group.
-	Source failover.ViewSource
-	// Self is the name of this agent's node. The list of other Sentinels excludes
-	// it.
-	Self string
+	// Groups are the groups for which the server answers.
+	Groups []Group
 	// Password is the password that clients must give. If it is empty, none is
 	// needed.
 	Password string
@@ -82,14 +78,8 @@ type Server struct {
 // ErrClosed is returned by Serve after Close.
 var ErrClosed = errors.New("sentinel: server closed")
 
-// New returns a server for one group.
+// New returns a server.
 func New(cfg Config) (*Server, error) {
-	return NewForGroups(cfg, []Group{{Source: cfg.Source, Self: cfg.Self}})
-}
-
-// NewForGroups returns a server for several groups, which replace cfg.Source and
-// cfg.Self.
-func NewForGroups(cfg Config, groups []Group) (*Server, error) {
 	if cfg.Hold == 0 {
 		cfg.Hold = defaultHold
 	}
@@ -100,7 +90,7 @@ func NewForGroups(cfg Config, groups []Group) (*Server, error) {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	s := &Server{cfg: cfg, conns: make(map[*conn]bool)}
-	for _, g := range groups {
+	for _, g := range cfg.Groups {
 		if g.Source == nil {
 			return nil, errors.New("sentinel: no source of views")
 		}

@@ -144,7 +144,7 @@ func cmd(line string) string {
 
 // TestConnection checks the commands of a connection byte for byte in RESP2.
 func TestConnection(t *testing.T) {
-	addr := serve(t, Config{Source: viewtest.New("10.0.0.1:6379"), Self: "n1"})
+	addr := serve(t, Config{Groups: []Group{{Source: viewtest.New("10.0.0.1:6379"), Self: "n1"}}})
 	tests := []struct{ send, want string }{
 		{cmd("PING"), "+PONG"},
 		{"PING\r\n", "+PONG"},
@@ -183,7 +183,7 @@ func TestConnection(t *testing.T) {
 
 // TestHello checks that HELLO selects the protocol version until RESET.
 func TestHello(t *testing.T) {
-	w := dial(t, serve(t, Config{Source: viewtest.New("10.0.0.1:6379"), Self: "n1"}))
+	w := dial(t, serve(t, Config{Groups: []Group{{Source: viewtest.New("10.0.0.1:6379"), Self: "n1"}}}))
 	w.send(cmd("HELLO"))
 	w.want(`*12 "server" "redis" "version" "7.0.15" "proto" :2 "id" :1 "mode" "sentinel" "modules" *0`)
 	w.send(cmd("HELLO 3 AUTH default x SETNAME me"))
@@ -200,7 +200,7 @@ func TestHello(t *testing.T) {
 
 // TestPassword checks that a client without the password gets nothing but errors.
 func TestPassword(t *testing.T) {
-	addr := serve(t, Config{Source: viewtest.New("10.0.0.1:6379"), Self: "n1", Password: "secret"})
+	addr := serve(t, Config{Groups: []Group{{Source: viewtest.New("10.0.0.1:6379"), Self: "n1"}}, Password: "secret"})
 	const noauth, wrong = "-NOAUTH~Authentication~required.", "-WRONGPASS~invalid~username-password~pair~or~user~is~disabled."
 	w := dial(t, addr)
 	for _, line := range []string{"PING", "SENTINEL masters", "SUBSCRIBE x", "INFO", "CLIENT ID", "nonsense"} {
@@ -223,7 +223,7 @@ func TestPassword(t *testing.T) {
 // TestHostile checks that input that is not valid RESP or exceeds a limit gets an
 // error reply and closes the connection.
 func TestHostile(t *testing.T) {
-	addr := serve(t, Config{Source: viewtest.New("10.0.0.1:6379"), Self: "n1"})
+	addr := serve(t, Config{Groups: []Group{{Source: viewtest.New("10.0.0.1:6379"), Self: "n1"}}})
 	big := strings.Repeat("x", maxArg)
 	tests := []struct{ name, send, want string }{
 		{"too many words", "*257\r\n", "invalid multibulk length"},
@@ -268,7 +268,7 @@ func TestHostile(t *testing.T) {
 // TestConnectionLimit checks that a connection above the limit is rejected, and
 // that closing another one makes room.
 func TestConnectionLimit(t *testing.T) {
-	addr := serve(t, Config{Source: viewtest.New("10.0.0.1:6379"), Self: "n1", MaxConns: 2})
+	addr := serve(t, Config{Groups: []Group{{Source: viewtest.New("10.0.0.1:6379"), Self: "n1"}}, MaxConns: 2})
 	a, b := dial(t, addr), dial(t, addr)
 	for _, w := range []*wire{a, b} {
 		w.send(cmd("PING"))
@@ -295,7 +295,7 @@ func TestConnectionLimit(t *testing.T) {
 // It must use only bounded memory: the server stops reading from it. Close must
 // still end the connection.
 func TestReadsNothing(t *testing.T) {
-	srv, lis := started(t, Config{Source: viewtest.New("10.0.0.1:6379"), Self: "n1"})
+	srv, lis := started(t, Config{Groups: []Group{{Source: viewtest.New("10.0.0.1:6379"), Self: "n1"}}})
 	w := dial(t, lis.Addr().String())
 	flood := bytes.Repeat([]byte(cmd("INFO")), 1000)
 	sent := make(chan int)
@@ -321,7 +321,7 @@ func TestReadsNothing(t *testing.T) {
 // and waiting for a master.
 func TestClose(t *testing.T) {
 	src := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
-	srv, lis := started(t, Config{Source: src, Self: "n1", Hold: time.Hour})
+	srv, lis := started(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, Hold: time.Hour})
 	silent := dial(t, lis.Addr().String())
 	subscribed := dial(t, lis.Addr().String())
 	waiting := dial(t, lis.Addr().String())

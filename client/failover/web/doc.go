@@ -1,7 +1,7 @@
 // Package web is the HTTP port of an agent, which reports the state of its Redis to load
 // balancers and Prometheus. It is not meant for use outside doozer.
 //
-//	srv := web.NewServer(web.Config{Source: agent, Self: "n1"})
+//	srv := web.NewServer(web.Config{Groups: []web.Group{{Source: agent, Self: "n1"}}})
 //	go srv.Serve(lis)
 //
 //	/primary            200: this Redis is the master and accepts writes

@@ -92,7 +92,7 @@ func TestChecks(t *testing.T) {
 	for _, tt := range tests {
 		src := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
 		src.Change(tt.change)
-		h := Handler(Config{Source: src, Self: tt.self})
+		h := Handler(Config{Groups: []Group{{Source: src, Self: tt.self}}})
 		for _, url := range checks {
 			want := http.StatusServiceUnavailable
 			if slices.Contains(strings.Fields(tt.yes), url) {
@@ -116,7 +116,7 @@ func TestReplicaThatCannotKeepUp(t *testing.T) {
 		v.Nodes[1].Stat.LagMs = 60_000
 	})
 	for missing, want := range map[int64]int{5000: http.StatusServiceUnavailable, 0: http.StatusOK} {
-		h := Handler(Config{Source: src, Self: "n2", Lag: func() (int64, time.Duration, bool) { return missing, 0, true }})
+		h := Handler(Config{Groups: []Group{{Source: src, Self: "n2", Lag: func() (int64, time.Duration, bool) { return missing, 0, true }}}})
 		if code, a := ask(t, h, "GET", "/replica?lag=2s"); code != want {
 			t.Errorf("%d bytes behind: %d, %+v; want %d", missing, code, a, want)
 		}
@@ -130,21 +130,21 @@ func TestAnswer(t *testing.T) {
 		v.Nodes[1].Stat.Offset = 20
 	})
 	rec := httptest.NewRecorder()
-	Handler(Config{Source: src, Self: "n2"}).ServeHTTP(rec, httptest.NewRequest("GET", "/primary", nil))
+	Handler(Config{Groups: []Group{{Source: src, Self: "n2"}}}).ServeHTTP(rec, httptest.NewRequest("GET", "/primary", nil))
 	want := `{"ok":false,"why":"the master is n1","group":"g1","node":"n2","role":"replica","link":"up","redis":"10.0.0.2:6379",` +
 		`"offset":20,"lag_bytes":30,"lag_ms":0,"state":"running","master":"n1","addr":"10.0.0.1:6379","epoch":11,"fresh":true}` + "\n"
 	if rec.Body.String() != want {
 		t.Errorf("got  %s\nwant %s", rec.Body, want)
 	}
 	// The agent's current lag takes precedence over the published one.
-	h := Handler(Config{Source: src, Self: "n2", Lag: func() (int64, time.Duration, bool) { return 7, time.Second, true }})
+	h := Handler(Config{Groups: []Group{{Source: src, Self: "n2", Lag: func() (int64, time.Duration, bool) { return 7, time.Second, true }}}})
 	if code, a := ask(t, h, "GET", "/replica?lag=6"); code != 503 || a.LagBytes != 7 || a.LagMs != 1000 || a.Why != "the replica is 7 bytes behind" {
 		t.Errorf("%d %+v", code, a)
 	}
 	if code, a := ask(t, h, "GET", "/replica?lag=900ms"); code != 503 || a.Why != "the replica is 1000 ms behind" {
 		t.Errorf("%d %+v", code, a)
 	}
-	h = Handler(Config{Source: src, Self: "n2", Lag: func() (int64, time.Duration, bool) { return 0, 0, false }})
+	h = Handler(Config{Groups: []Group{{Source: src, Self: "n2", Lag: func() (int64, time.Duration, bool) { return 0, 0, false }}}})
 	if code, a := ask(t, h, "GET", "/replica?lag=6"); code != 503 || a.Why != "the lag is unknown" {
 		t.Errorf("%d %+v", code, a)
 	}
@@ -167,7 +167,7 @@ func TestLimits(t *testing.T) {
 			t.Errorf("%q: %+v", s, got)
 		}
 	}
-	h := Handler(Config{Source: viewtest.New("10.0.0.1:6379"), Self: "n1"})
+	h := Handler(Config{Groups: []Group{{Source: viewtest.New("10.0.0.1:6379"), Self: "n1"}}})
 	for request, want := range map[string]int{"GET /replica?lag=x": 400, "POST /primary": 405, "DELETE /health": 405, "GET /": 404, "GET /nothing": 404} {
 		method, url, _ := strings.Cut(request, " ")
 		if got, _ := ask(t, h, method, url); got != want {
@@ -190,7 +190,7 @@ func TestServer(t *testing.T) {
 		v.Nodes[1].Beat = time.Now()
 		v.Nodes[0].Stat.Gate = "open"
 	})
-	srv := NewServer(Config{Source: src, Self: "n1", Metrics: more})
+	srv := NewServer(Config{Groups: []Group{{Source: src, Self: "n1"}}, Metrics: more})
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(lis) }()
 	defer func() {

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/policy"
 )
 
 // collector collects metrics from the current view at each scrape. Every agent
@@ -22,7 +23,7 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
-	for _, g := range c.cfg.groups() {
+	for _, g := range c.cfg.Groups {
 		collect(g.Source.View(), ch)
 	}
 }
@@ -33,7 +34,7 @@ func collect(v failover.View, ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(prometheus.NewDesc("doozer_redis_"+name, help, nil, labels), prometheus.GaugeValue, value)
 	}
 	serving, _ := v.Serving()
-	canFailOver, _ := v.CanFailOver()
+	canFailOver, _ := policy.CanFailOver(&v)
 	lossless := func(h failover.Hist) bool { return len(h.Lost) == 0 && !h.AcceptedLoss }
 	gauge("view_fresh", truth(v.Fresh), "1 if the store responded within the TTL of a session, or failsafe rules out an election")
 	gauge("epoch", float64(v.Epoch), "Epoch of the group. A switch changes it twice, a failover three times")

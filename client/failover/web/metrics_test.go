@@ -34,7 +34,7 @@ func TestLossAndFailsafeMetrics(t *testing.T) {
 		src := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
 		src.Change(func(v *failover.View) { v.Conf.Failsafe = true; tt.change(v) })
 		rec := httptest.NewRecorder()
-		Handler(Config{Source: src, Self: "n1"}).ServeHTTP(rec, httptest.NewRequest("GET", "/metrics", nil))
+		Handler(Config{Groups: []Group{{Source: src, Self: "n1"}}}).ServeHTTP(rec, httptest.NewRequest("GET", "/metrics", nil))
 		var got []string
 		for _, m := range line.FindAllStringSubmatch(rec.Body.String(), -1) {
 			got = append(got, m[1]+"="+m[2])
@@ -70,7 +70,7 @@ func TestVerdictMetrics(t *testing.T) {
 		{"a stale view", func(v *failover.View) { v.Fresh = false }, ""},
 	} {
 		src := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
-		h := Handler(Config{Source: src, Self: "n1"})
+		h := Handler(Config{Groups: []Group{{Source: src, Self: "n1"}}})
 		src.Change(tt.change)
 		rec := httptest.NewRecorder()
 		h.ServeHTTP(rec, httptest.NewRequest("GET", "/metrics", nil))

@@ -18,6 +18,6 @@ func TestReference(t *testing.T) {
 		v.Nodes[0].Beat = time.Now()
 	})
 	scrape := httptest.NewRecorder()
-	Handler(Config{Source: src, Self: "n1"}).ServeHTTP(scrape, httptest.NewRequest("GET", "/metrics", nil))
+	Handler(Config{Groups: []Group{{Source: src, Self: "n1"}}}).ServeHTTP(scrape, httptest.NewRequest("GET", "/metrics", nil))
 	reference.Check(t, "metrics.md", "redis", reference.MetricTable(reference.Metrics(scrape.Body.String())))
 }

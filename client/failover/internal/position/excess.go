@@ -1,6 +1,8 @@
 package position
 
-import "github.com/doozer-store/doozer/client/failover"
+import (
+	"github.com/doozer-store/doozer/client/failover/policy"
+)
 
 // Excess is the part of the size in INFO that an append-only file lacks. If Redis removes an
 // incomplete command from the file as it starts, it keeps counting those bytes until the next
@@ -15,7 +17,7 @@ type Excess struct {
 // size, or false if that is unknown.
 //
 // Later, the file grows between the two readings. And what it has lost by then is a real loss.
-func (r *Recorder) Measure(o *failover.Own, in Info, fileSize func() (int64, bool)) {
+func (r *Recorder) Measure(o *policy.Own, in Info, fileSize func() (int64, bool)) {
 	untouched := o.Log && o.Fenced && !o.Loading && in.Received == 0
 	if !untouched || r.measured == o.RunID {
 		return
@@ -29,7 +31,7 @@ func (r *Recorder) Measure(o *failover.Own, in Info, fileSize func() (int64, boo
 
 // withoutExcess returns in with the real size of the file. It forgets the excess of an earlier
 // process or file.
-func (r *Recorder) withoutExcess(o *failover.Own, in Info) Info {
+func (r *Recorder) withoutExcess(o *policy.Own, in Info) Info {
 	rewritten := in.BaseSize != r.excess.Base || in.Size-r.excess.Bytes < in.BaseSize
 	if rewritten || r.measured != o.RunID {
 		r.excess = Excess{}

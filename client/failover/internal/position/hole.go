@@ -1,6 +1,8 @@
 package position
 
-import "github.com/doozer-store/doozer/client/failover"
+import (
+	"github.com/doozer-store/doozer/client/failover/policy"
+)
 
 // Hole describes an append-only file to which a write has failed. After a short write, Redis
 // truncates the file but keeps its offset. The next write then leaves zeros before it, and Redis
@@ -12,12 +14,12 @@ type Hole struct {
 }
 
 // HasHole reports whether the file of the process o may have a hole.
-func (r *Recorder) HasHole(o *failover.Own) bool {
+func (r *Recorder) HasHole(o *policy.Own) bool {
 	return r.hole != Hole{} && r.hole.RunID == o.RunID
 }
 
 // observe is called with each Info.
-func (h *Hole) observe(o *failover.Own, in Info) {
+func (h *Hole) observe(o *policy.Own, in Info) {
 	rewritten := in.Rewrites > h.Rewrites && in.Rewritten && !in.Rewriting
 	switch {
 	case o.Log && in.Failing:

@@ -1,6 +1,9 @@
 package position
 
-import "github.com/doozer-store/doozer/client/failover"
+import (
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/policy"
+)
 
 // OriginFile is the name of the file with the origin of a replication history.
 const OriginFile = "origin.json"
@@ -16,7 +19,7 @@ type origin struct {
 // UpdateOrigin records the origin of the history of o, unless the register has it. The store
 // lacks it if it loses its majority during a switch. An RDB file has only the new ID, so an
 // operator would have to compare it with the others.
-func (r *Recorder) UpdateOrigin(v *failover.View, o *failover.Own) error {
+func (r *Recorder) UpdateOrigin(v *failover.View, o *policy.Own) error {
 	if o.ReplID2 == "" || o.ReplID == v.Register.ReplID {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/policy"
 	"github.com/doozer-store/doozer/internal/stall"
 )
 
@@ -34,7 +35,7 @@ type master struct {
 	*Recorder
 	dir  memDir
 	view failover.View
-	own  failover.Own
+	own  policy.Own
 	in   Info
 }
 
@@ -42,7 +43,7 @@ type master struct {
 func newMaster() *master {
 	m := &master{
 		view: failover.View{Register: failover.Register{State: failover.Running, Node: "a"}},
-		own:  failover.Own{RunID: "1", Master: true, GateOpen: true, Log: true, ReplID: "x", Offset: 100, Keys: 1},
+		own:  policy.Own{RunID: "1", Master: true, GateOpen: true, Log: true, ReplID: "x", Offset: 100, Keys: 1},
 		in:   Info{At: time.Unix(0, 0), Size: 500, BaseSize: 88},
 	}
 	m.Recorder = Open("a", &m.dir)
@@ -61,7 +62,7 @@ func (m *master) look(d time.Duration) Record {
 // restart returns the bid of the next process, whose file has the given size.
 func (m *master) restart(size int64) failover.Bid {
 	r := Open("a", &m.dir)
-	own := failover.Own{RunID: "2", Restarted: true, Log: true, Keys: 1}
+	own := policy.Own{RunID: "2", Restarted: true, Log: true, Keys: 1}
 	r.Recall(&own, Info{Size: size}, nil)
 	return r.Bid(&m.view, &own)
 }
@@ -85,7 +86,7 @@ func TestFailingFile(t *testing.T) {
 	m.in.Failing = true
 	m.own.Offset = 200
 	m.look(syncTime)
-	next := failover.Own{ReplID: "y", Second: 201}
+	next := policy.Own{ReplID: "y", Second: 201}
 	m.HandedOver(&m.own, &next, m.in.At)
 	m.Demoted(&m.own, m.in)
 	if b := m.restart(500); !b.Old || b.HeldID != "x" || b.HeldOffset != 100 {
@@ -146,7 +147,7 @@ func TestLateFinalRecord(t *testing.T) {
 	}
 	m.dir.err = stall.ErrStalled
 	m.look(time.Second)
-	if m.Denied(&m.own) == "" || m.Denied(&failover.Own{Hung: true}) != "" {
+	if m.Denied(&m.own) == "" || m.Denied(&policy.Own{Hung: true}) != "" {
 		t.Error("a stall must deny writes, but is no reason for a Redis that hangs")
 	}
 	m.dir = memDir{stored: m.dir.wanted}
@@ -173,18 +174,18 @@ func TestNewMasterOnBadDisk(t *testing.T) {
 }
 
 func TestExcess(t *testing.T) {
-	loaded := failover.Own{RunID: "2", Log: true, Fenced: true}
+	loaded := policy.Own{RunID: "2", Log: true, Fenced: true}
 	for _, tt := range []struct {
 		name  string
-		own   failover.Own
+		own   policy.Own
 		later Info
 		want  int64
 	}{
 		{"a truncated file", loaded, Info{Size: 700, BaseSize: 88}, 600},
 		{"a rewrite", loaded, Info{Size: 700, BaseSize: 300}, 700},
 		{"a rewrite of the same data", loaded, Info{Size: 88, BaseSize: 88}, 88},
-		{"a file that may be growing", failover.Own{RunID: "2", Log: true}, Info{Size: 700, BaseSize: 88}, 700},
-		{"a file that has shrunk since its record", failover.Own{RunID: "1", Log: true, Fenced: true}, Info{Size: 700, BaseSize: 88}, 700},
+		{"a file that may be growing", policy.Own{RunID: "2", Log: true}, Info{Size: 700, BaseSize: 88}, 700},
+		{"a file that has shrunk since its record", policy.Own{RunID: "1", Log: true, Fenced: true}, Info{Size: 700, BaseSize: 88}, 700},
 	} {
 		r := Open("a", &newMaster().dir)
 		r.Measure(&tt.own, Info{Size: 600, BaseSize: 88}, func() (int64, bool) { return 500, true })
@@ -199,7 +200,7 @@ func TestNothingToRecord(t *testing.T) {
 	var dir memDir
 	r := Open("a", &dir)
 	v := failover.View{Register: failover.Register{ReplID: "y"}}
-	own := failover.Own{Master: true, ReplID: "y", ReplID2: "x"}
+	own := policy.Own{Master: true, ReplID: "y", ReplID2: "x"}
 	r.Update(&v, &own, Info{})
 	r.UpdateOrigin(&v, &own)
 	if dir.wanted != nil {

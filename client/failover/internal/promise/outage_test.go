@@ -61,7 +61,7 @@ func startMembers(t *testing.T, st *fakestore.Store, failsafe bool) members {
 		a.s, err = session.Open(ctx, a.st, session.TTL(conf.TTL()), session.InStep(paths.Register()), session.Anonymous())
 		must(err)
 		t.Cleanup(func() { a.s.Close() })
-		n := failover.Node{Name: name, Session: a.s.ID(), Web: name, Signs: true}
+		n := failover.Node{Name: name, Session: a.s.ID(), Web: name}
 		if failsafe {
 			n.Electors = "b c m"
 		}

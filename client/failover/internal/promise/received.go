@@ -75,7 +75,7 @@ func (s *received) run(ctx context.Context) {
 		resets := s.resets
 		s.mu.Unlock()
 		v := s.cfg.Follower.View()
-		// An agent of the previous release shortens a longer promise without saying so.
+		// The group's TTL may have been lowered. Asking for less only shortens the promise.
 		ttl := min(s.cfg.TTL, v.Conf.TTL())
 		if !v.Conf.Failsafe || v.Register.State != failover.Running || v.Register.Node != s.cfg.Name {
 			s.report(nil)
@@ -99,7 +99,7 @@ func (s *received) run(ctx context.Context) {
 			_ = sleep.For(ctx, ttl/6)
 			continue
 		case time.Since(s.rehearsed) >= rehearseEvery:
-			s.reset() // at a rehearsal, agents of the previous release end their promises
+			s.reset() // a rehearsal need not renew the earlier promises
 			err := s.requestAll(ctx, web, &v, 0)
 			s.rehearsed = time.Now()
 			s.report(err)

@@ -76,8 +76,8 @@ func (c *command) redisHistory(_ context.Context, _ *client.Client, group *failo
 	return t.Flush()
 }
 
-// handedOver reports whether the old master passed all of its data on. With agents up to 0.2.0,
-// only the reason shows that.
+// handedOver reports whether the old master passed all of its data on. In some stored
+// records, only the reason shows that.
 func handedOver(h failover.Hist) bool { return h.HandedOver || h.Why == failover.VerbSwitch }
 
 // lostText summarizes the lost data.

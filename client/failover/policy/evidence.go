@@ -1,0 +1,149 @@
+package policy
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/doozer-store/doozer/client/failover"
+)
+
+// This file decides whether the best bid is safe to elect. The winner overwrites all other servers.
+//
+// A running Redis and an RDB file state their own position in a history. An append-only
+// file does not: its position is only what the agent recorded before the restart, and the
+// file may have been repaired or replaced since. A history that the store never heard of
+// has no position at all, but may be the newest.
+//
+// The number of keys is weak evidence, because a pop or an expiration leaves the newer file with
+// fewer. It stops an election only where the records don't suffice.
+
+// fromDisk reports whether a server has only the data that it read from its disk.
+func fromDisk(b *failover.Bid) bool { return b.Restarted && !b.Live }
+
+// fromLog reports whether a server has only the data of its append-only file.
+func fromLog(b *failover.Bid) bool { return fromDisk(b) && b.Log }
+
+// shareOrigins completes the bids that lack the origin of their history, as those from RDB
+// files do, if another bid has it.
+func (e *election) shareOrigins() {
+	for i := range e.bids {
+		b := &e.bids[i]
+		other := e.best(func(o *failover.Bid) bool { return o.ReplID == b.ReplID && o.ReplID2 != "" })
+		if fromDisk(b) && b.ReplID2 == "" && other != nil {
+			b.ReplID2 = other.ReplID2
+			b.Second = other.Second
+		}
+	}
+}
+
+// complete reports whether a bid is of the last master, and provably has its last write.
+func (e *election) complete(b *failover.Bid) bool {
+	return e.Register.Orderly && b.Node == e.Register.Prev && mayWin(b) && e.hasFloor(b)
+}
+
+// hasFloor reports whether a bid provably has every write up to the floor, if the last master
+// stopped in an orderly way. A replica's append-only file may lack its last second.
+func (e *election) hasFloor(b *failover.Bid) bool {
+	if fromLog(b) {
+		whole := b.Node == e.Register.Prev && b.Intact
+		return whole && e.recorded(b) >= e.floor.Offset
+	}
+	return e.position(b) >= e.floor.Offset
+}
+
+// doubt explains why w, the best bid, can't be elected. It returns "" if it can.
+func (e *election) doubt(w *failover.Bid) string {
+	if e.position(w) < e.floor.Offset {
+		const format = "no server that may be the master is known to have the last writes of %s (see max_lag_s)"
+		return fmt.Sprintf(format, e.Register.Prev)
+	}
+	if b := e.rival(w); b != nil && fromDisk(w) {
+		return fmt.Sprintf("%s may have writes that %s lacks", b.Node, w.Node)
+	}
+	return ""
+}
+
+// rival returns the best bid that may have more than w, or nil.
+func (e *election) rival(w *failover.Bid) *failover.Bid {
+	return e.best(func(b *failover.Bid) bool { return b != w && e.mayHaveMore(b, w) })
+}
+
+// mayHaveMore reports whether b may have writes that w lacks and must not lose, although their
+// positions don't show it.
+func (e *election) mayHaveMore(b, w *failover.Bid) bool {
+	moreKeys := b.Keys > w.Keys
+	awaitsRewrite := b.HeldID == "" && b.Old // its file is from before its first full copy
+	copiedFromWinner := e.keptAll(w) && fromLog(b) && e.unknown(b) && (awaitsRewrite || b.HeldID == w.HeldID)
+	switch {
+	case b.Keys == 0 && !b.Intact, b.Partial, b.Leftover, covers(w, b):
+		return false
+	case e.branched(b, w), e.strayed(b):
+		return true
+	case copiedFromWinner:
+		return moreKeys
+	case b.Short:
+		return b.Keys >= w.Keys
+	case e.unknown(b):
+		return moreKeys || !b.Old
+	case e.unknown(w):
+		return moreKeys || !fromLog(w) && b.Offset > w.Offset
+	case fromLog(w) && !w.Intact:
+		return moreKeys
+	}
+	mayHaveStrayed := fromLog(b) && b.HeldRole != failover.RoleReplica && b.Node != e.Register.Prev
+	mayHaveConfirmed := e.Conf.Sync > 0 && (fromLog(w) || fromLog(b))
+	return (mayHaveStrayed || mayHaveConfirmed) && e.outnumbers(b, w)
+}
+
+// recordIsOld reports whether the record of an append-only file is behind a floor that any master
+// has published. Its disk may have stalled while Redis wrote to the cache, or may be from a snapshot.
+//
+// A master publishes its first floor after a third of max_lag_s. Until then, its record may be from
+// before its promotion.
+func (e *election) recordIsOld(b *failover.Bid) bool {
+	return slices.ContainsFunc(e.Nodes, func(n failover.NodeView) bool {
+		if n.Held.ReplID == b.HeldID {
+			return n.Held.Offset > b.HeldOffset
+		}
+		return e.rank(n.Held.ReplID) > e.rank(b.HeldID)
+	})
+}
+
+// rank orders the histories of the group, the oldest first. An unknown one has the rank -1.
+func (e *election) rank(id string) int {
+	if id == e.Register.ReplID {
+		return len(e.History)
+	}
+	return slices.IndexFunc(e.History, func(h failover.Hist) bool { return h.NewReplID == id })
+}
+
+// outnumbers reports whether b is about as recent as w, and has more keys than w had when it
+// stopped.
+func (e *election) outnumbers(b, w *failover.Bid) bool {
+	recent := min(e.floor.Offset, e.position(w))
+	if e.lastLog(w) && w.HeldRole == failover.RoleReplica {
+		recent = e.position(w) // it stopped in a switch, which doesn't raise the floor
+	}
+	return e.position(b) >= recent && b.Keys > w.Keys+w.Expired
+}
+
+// strayed is like branched for an append-only file. The target of a switch is promoted by the
+// agents, and records its own history if an operator allows writes.
+func (e *election) strayed(b *failover.Bid) bool {
+	r := &e.Register
+	named := b.Node == r.Prev || b.Node == r.To
+	lacksBootFence := b.Master && b.ReplID2 == "" // nobody has promoted it
+	wasMaster := fromLog(b) && b.HeldID == r.ReplID && b.HeldRole == failover.RoleMaster
+	return wasMaster && !named && !lacksBootFence
+}
+
+// unknown reports whether nothing relates the data of a bid to the group's history.
+func (e *election) unknown(b *failover.Bid) bool {
+	return !knows(e.View, b.ReplID) && !knows(e.View, b.ReplID2) && !knows(e.View, b.HeldID)
+}
+
+// branched reports whether b has continued the last master's history apart from w, as a
+// server does that was promoted by hand.
+func (e *election) branched(b, w *failover.Bid) bool {
+	return b.ReplID2 != "" && b.ReplID2 == e.Register.ReplID && b.Offset >= b.Second && b.ReplID != w.ReplID
+}

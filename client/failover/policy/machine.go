@@ -1,0 +1,320 @@
+package policy
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/doozer-store/doozer/client/failover"
+)
+
+// Decide returns the agent's next action. It is a pure function. Agents with
+// different views may decide differently; since they change the register only by
+// compare-and-set, at most one of them succeeds.
+//
+// These rules ensure that only one master accepts writes:
+//
+//   - A gate is open only while its agent's session is valid and the register,
+//     running or switching, names that session. The gate opens only after that
+//     register was written.
+//   - While the session in a running register is alive, only the agent with that
+//     session writes the register, and it closes its gate first.
+//   - A server is promoted only for a bid in the current election. Its session must
+//     still be alive, and its data must not have changed since the bid.
+//   - A register from a backup is replaced at once, whichever session it names. The
+//     election that follows needs the bids of all nodes, so all gates are closed.
+func Decide(s Situation) Action {
+	r := &s.View.Register
+	if s.Own.GateOpen && !s.mayOpenGate() {
+		return Action{Kind: CloseGate, Why: "the register, session or process has changed"}
+	}
+	switch {
+	case s.mayCopyStranger():
+		return Action{Kind: Fence, Why: "the master has left its address"}
+	case s.Session == "":
+		return idle("no session")
+	case !s.Valid:
+		return s.withoutStore()
+	case s.View.Restored():
+		return s.distrust()
+	}
+	switch r.State {
+	case failover.Electing:
+		return s.electing()
+	case failover.Promoting:
+		return s.promoting()
+	case failover.Running:
+		return s.running()
+	case failover.Switching:
+		return s.switching()
+	}
+	return s.createRegister()
+}
+
+// mayCopyStranger reports whether this Redis replicates from an address that the master has left.
+// It would copy any server there, even an empty one. A link that is still up may deliver the last
+// writes of the master.
+func (s *Situation) mayCopyStranger() bool {
+	left := s.Occupant == Stranger || s.Occupant == Nobody && s.Own.Link == "down"
+	return left && s.Own.Up && !s.Own.Loading && s.Own.Source == s.View.Register.Addr
+}
+
+// withoutStore decides for an agent whose session is not valid. Its view may be
+// outdated, and an operator may be assigning roles by hand. So it only reconnects a
+// fenced Redis that has nothing to lose.
+func (s *Situation) withoutStore() Action {
+	r := &s.View.Register
+	hasMaster := r.State == failover.Running && r.Node != s.Name && s.Occupant == TheMaster && !s.View.Restored()
+	if hasMaster && s.usable() && s.Own.Fenced && !Alone(&s.View, &s.Own) {
+		return Action{Kind: Replicate, Node: r.Node, Addr: r.Addr}
+	}
+	return idle("the session is not valid")
+}
+
+// distrust replaces a register from a backup by an election without a history.
+func (s *Situation) distrust() Action {
+	if s.Hold {
+		return idleFor(holdPoll, promised)
+	}
+	a := s.startElection("doozer was restored from a backup", false)
+	a.Next = failover.Register{State: failover.Electing, Prev: a.Next.Prev, Began: s.Now, Why: a.Why}
+	return a
+}
+
+// promised is the reason for which an agent with Situation.Hold waits.
+const promised = "waiting, because of a promise to the master to hold no election"
+
+// ownsRegister reports whether the register names this agent and its current
+// session.
+func (s *Situation) ownsRegister() bool {
+	r := &s.View.Register
+	return r.Node == s.Name && r.Session == s.Session && s.Session != ""
+}
+
+// mayOpenGate reports whether this agent's gate may be open.
+//
+// The gate stays open during a slow command, so that writes wait instead of failing. That
+// can't lead to two masters: while the session is valid, only this agent may replace the
+// master, and it closes the gate first. Neither rule depends on an answer from Redis.
+func (s *Situation) mayOpenGate() bool {
+	r := &s.View.Register
+	own := &s.Own
+	entitled := s.ownsRegister() && s.Valid && r.Writable()
+	same := own.Master && own.RunID == r.RunID && own.ReplID == r.ReplID
+	able := (own.Up || own.Slow) && own.Denied == ""
+	return entitled && same && able
+}
+
+// usable reports whether this node's Redis can take part.
+func (s *Situation) usable() bool {
+	return s.Own.Up && !s.Own.Loading && !s.Own.Ending && s.Own.Problem == ""
+}
+
+// createRegister creates the register once all nodes have registered.
+func (s *Situation) createRegister() Action {
+	v := &s.View
+	switch {
+	case !v.HasConf:
+		return idle("the group has no conf; doozer redis init makes it")
+	case v.Epoch != 0 || len(v.Problems) > 0:
+		return idle("the register can't be read")
+	case !s.usable():
+		return idle(s.Own.Absent())
+	case v.Alive() < v.Conf.Nodes:
+		return idle(fmt.Sprintf("%d of %d servers are there", v.Alive(), v.Conf.Nodes))
+	}
+	return Action{Kind: WriteRegister, Why: "all servers are there", Live: []string{s.Session},
+		Next: failover.Register{State: failover.Electing, Began: s.Now, Why: "first start"}}
+}
+
+// startElection returns a write that starts an election. It keeps the fields about
+// the last running master.
+func (s *Situation) startElection(why string, auto bool) Action {
+	r := &s.View.Register
+	next := failover.Register{
+		State: failover.Electing, ReplID: r.ReplID, StartOffset: r.StartOffset, ReplID2: r.ReplID2,
+		Prev: r.Prev, PrevRunID: r.PrevRunID, PrevOffset: r.PrevOffset, Orderly: r.Orderly,
+		To: r.To, Auto: r.Auto || auto, Began: r.Began, Why: truncateReason(why),
+	}
+	if r.Writable() {
+		next.Prev = r.Node
+		next.PrevRunID = r.RunID
+		next.Began = s.Now
+		next.Auto = auto
+		next.PrevOffset = 0
+		if n, ok := s.View.Node(r.Node); ok {
+			next.PrevOffset = n.Stat.Offset
+			next.Orderly = n.Held.Stopped == s.View.Epoch
+		}
+		if ended := s.Own.Dead || s.Own.Hung || s.Own.RunID != r.RunID; ended && s.ownsRegister() {
+			next.PrevEnd = s.GateOffset
+		}
+	}
+	return Action{Kind: WriteRegister, Next: next, Live: []string{s.Session}, Why: why, DropCmd: s.View.Cmd != nil && s.View.Cmd.Epoch < s.View.Epoch}
+}
+
+func (s *Situation) electing() Action {
+	v := &s.View
+	if s.usable() && !s.abstains() {
+		b := slices.IndexFunc(v.Bids, func(b failover.Bid) bool { return b.Node == s.Name })
+		if b < 0 || v.Bids[b].Session != s.Session || v.Bids[b].RunID != s.Own.RunID || !s.matchesBid(&v.Bids[b]) {
+			return Action{Kind: FreezeAndBid, Live: []string{s.Session}}
+		}
+	}
+	if c := v.Cmd; c != nil && !c.Done && c.Epoch == v.Epoch && c.Verb != failover.VerbPromote {
+		return Action{Kind: Refuse, Why: "there is no master: " + Elect(v, s.Since, s.SinceBid).Why}
+	}
+	if old, ok := v.Node(v.Register.Prev); ok && !old.Alive && old.Name != s.Name && !s.OldShut {
+		if !s.OldAsked {
+			return Action{Kind: ShutOld, Addr: old.Addr, Node: old.Name}
+		}
+		if wait := v.Conf.GateBound() - s.Since; v.Conf.Strict && wait > 0 {
+			return idleFor(wait, "strict: the gate of "+old.Name+" may be open")
+		}
+	}
+	c := Elect(v, s.Since, s.SinceBid)
+	if c.Winner == nil {
+		return Action{Kind: Idle, After: c.Wait, Why: c.Why}
+	}
+	// The winner writes the register at once. The other agents do so only if the
+	// winner does not.
+	if c.Winner.Node != s.Name && s.SinceBid < v.Conf.Bid()+claimGrace {
+		return idleFor(v.Conf.Bid()+claimGrace-s.SinceBid, "the winner is "+c.Winner.Node)
+	}
+	n, _ := v.Node(c.Winner.Node)
+	r := &v.Register
+	return Action{Kind: WriteRegister, Why: "the best bid", Live: []string{c.Winner.Session}, DropCmd: c.AcceptedLoss, Next: failover.Register{
+		State: failover.Promoting, Node: c.Winner.Node, Addr: n.Addr, Session: c.Winner.Session, RunID: c.Winner.RunID,
+		ReplID: r.ReplID, StartOffset: r.StartOffset, ReplID2: r.ReplID2,
+		Prev: r.Prev, PrevRunID: r.PrevRunID, PrevOffset: r.PrevOffset, AcceptedLoss: c.AcceptedLoss,
+		Election: v.Epoch, Auto: r.Auto, Began: r.Began, Why: r.Why, Orderly: r.Orderly,
+	}}
+}
+
+// matchesBid reports whether the data of Redis is still the same as in the bid.
+func (s *Situation) matchesBid(b *failover.Bid) bool {
+	if b.Master != s.Own.Master || b.ReplID != s.Own.ReplID {
+		return false
+	}
+	// A master's offset also changes without clients, by pings and expired keys.
+	return b.Master || s.Own.Fenced && b.Offset == s.Own.Offset
+}
+
+func (s *Situation) promoting() Action {
+	v := &s.View
+	r := &s.View.Register
+	own := &s.Own
+	if r.Node != s.Name {
+		switch {
+		case !v.MasterAlive:
+			a := s.startElection("the agent of "+r.Node+" stopped during its promotion", false)
+			a.Gone = []string{r.Session}
+			return a
+		case s.Since > promoteLimit:
+			return s.startElection(r.Node+" was not promoted in time", false)
+		}
+		return idleFor(promoteLimit-s.Since, r.Node+" is being promoted")
+	}
+	i := slices.IndexFunc(v.Bids, func(b failover.Bid) bool { return b.Node == s.Name })
+	switch {
+	case !s.ownsRegister():
+		return s.startElection("the agent of "+r.Node+" was restarted during its promotion", false)
+	case own.Dead:
+		return s.markDown(s.startElection("the Redis of "+r.Node+" exited during its promotion", false))
+	case !s.usable():
+		return idleFor(promoteLimit, own.Absent())
+	case own.RunID != r.RunID || i < 0:
+		return s.startElection("the Redis of "+r.Node+" was restarted during its promotion", false)
+	}
+	bid := &v.Bids[i]
+	switch {
+	case own.Master && own.Backlog:
+		return s.becomeMaster(bid)
+	case own.Master, own.Fenced && own.ReplID == bid.ReplID && own.Offset == bid.Offset:
+		return Action{Kind: Promote}
+	}
+	return s.startElection("the Redis of "+r.Node+" no longer matches its bid", false)
+}
+
+// becomeMaster records this node as the master. Its Redis is already a master but
+// does not accept writes yet.
+func (s *Situation) becomeMaster(bid *failover.Bid) Action {
+	r := &s.View.Register
+	own := &s.Own
+	next := failover.Register{
+		State: failover.Running, Node: s.Name, Addr: s.addr(), Session: s.Session, RunID: own.RunID,
+		ReplID: own.ReplID, StartOffset: own.Offset,
+		Prev: r.Prev, Election: r.Election, Auto: r.Auto, Began: r.Began, Why: r.Why,
+	}
+	h := &failover.Hist{
+		Epoch: r.Election, From: r.Prev, To: s.Name, Why: r.Why, Auto: r.Auto, Began: r.Began, Ended: s.Now,
+		ReplID: own.ReplID, Offset: own.Offset, NewReplID: own.ReplID, AcceptedLoss: r.AcceptedLoss, SeenRev: s.View.Rev,
+	}
+	unsound := bid != nil && bid.Unsound
+	if r.State == failover.Switching {
+		n, _ := s.View.Node(s.Name)
+		unsound = n.Stat.Unsound != ""
+		next.Prev = r.Node
+		next.Election = s.View.Epoch
+		h.Epoch = s.View.Epoch
+		h.From = r.Node
+		h.HandedOver = true
+	}
+	if unsound {
+		h.Lost = map[string]failover.Lost{s.Name: {Commands: -1, Why: "writes may be lost: it had dropped some as a replica"}}
+	}
+	if bid != nil {
+		h.Kept = s.kept(bid)
+	}
+	// Other nodes can have the same history only up to the promotion.
+	switch {
+	case bid != nil && bid.ReplID == own.ReplID:
+		next.StartOffset, h.Offset = bid.Offset, bid.Offset
+		if own.ReplID != r.ReplID && own.ReplID2 != "" { // it was promoted before this election
+			h.ReplID, h.Offset = own.ReplID2, own.Second-1
+		}
+	case own.ReplID2 != "" && own.Second > 0:
+		next.StartOffset, next.ReplID2 = own.Second-1, own.ReplID2
+		h.ReplID, h.Offset = own.ReplID2, own.Second-1
+	case bid != nil:
+		// Redis had no backlog, and began a new history when it created one.
+		next.StartOffset, next.ReplID2 = bid.Offset, bid.ReplID
+		h.ReplID, h.Offset = bid.ReplID, bid.Offset
+	}
+	return Action{Kind: WriteRegister, Next: next, Hist: h, Live: []string{s.Session}, Why: "promoted", DropCmd: s.View.Cmd != nil && !s.View.Cmd.Done}
+}
+
+// kept returns Hist.Kept for an election that this node has won with bid.
+//
+// The store misses an orderly stop if its own hosts shut down first. Own.Final shows it then.
+// More keys on another server refute it, since an operator may have promoted that server.
+func (s *Situation) kept(bid *failover.Bid) failover.Held {
+	r := &s.View.Register
+	e := newElection(&s.View)
+	stopped := r.Orderly || s.Own.Final && fromLog(bid)
+	refuted := fromLog(bid) && e.best(func(b *failover.Bid) bool { return e.outnumbers(b, bid) }) != nil
+	switch {
+	case stopped && !refuted && e.hasFloor(bid) && s.Own.ReplID != r.ReplID:
+		return failover.Held{ReplID: r.ReplID, Offset: e.position(bid), Stopped: r.Election}
+	case fromDisk(bid) && bid.ReplID2 != "" && bid.ReplID2 == r.ReplID:
+		return failover.Held{ReplID: r.ReplID, Offset: e.position(bid)} // the store has missed a switch
+	case !e.keptAll(bid):
+		return failover.Held{}
+	case r.Orderly:
+		return failover.Held{ReplID: r.ReplID, Offset: e.position(bid)} // only pings follow the floor
+	}
+	return failover.Held{ReplID: r.ReplID, Offset: e.floor.Offset}
+}
+
+func (s *Situation) addr() string {
+	n, _ := s.View.Node(s.Name)
+	return n.Addr
+}
+
+// markDown makes the action a also record that this node's Redis is down.
+func (s *Situation) markDown(a Action) Action {
+	a.Down = true
+	return a
+}
+
+// truncateReason cuts a reason to maxWhy bytes.
+func truncateReason(why string) string { return why[:min(len(why), maxWhy)] }

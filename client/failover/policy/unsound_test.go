@@ -1,0 +1,137 @@
+package policy
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	. "github.com/doozer-store/doozer/client/failover"
+)
+
+// withUnsound returns the situation of the master a, of whose replicas b and c the named ones
+// have dropped writes. Otherwise b would be its successor.
+func withUnsound(names string) Situation {
+	s := Situation{Name: "a", Session: "sa", Valid: true, SinceAuto: time.Hour}
+	s.Own = Own{Up: true, Master: true, RunID: "ra", ReplID: "r", GateOpen: true}
+	s.View = View{Epoch: 7, Conf: NewConf(3), HasConf: true, MasterAlive: true, Fresh: true,
+		Register: Register{State: Running, Node: "a", Session: "sa", RunID: "ra", ReplID: "r"}}
+	for _, name := range []string{"a", "b", "c"} {
+		n := NodeView{Node: Node{Name: name, Session: "s" + name, Priority: 100}, Alive: true}
+		n.Stat = Stat{Role: RoleReplica, Link: "up", Whole: true, ReplID: "r"}
+		if strings.Contains(names, name) {
+			n.Stat.Unsound = "dropped"
+			n.Stat.Note = "dropped"
+		}
+		s.View.Nodes = append(s.View.Nodes, n)
+	}
+	s.View.Nodes[0].Stat.Role = RoleMaster
+	return s
+}
+
+func TestUnsoundSuccessor(t *testing.T) {
+	ask := func(s *Situation) { s.View.Cmd = &Cmd{Verb: VerbSwitch, Epoch: 7} }
+	leave := func(s *Situation) { s.Leaving = true }
+	end := func(s *Situation) { s.Own.Ending = true }
+	deny := func(s *Situation) { s.Own.Denied, s.Own.GateOpen = "MISCONF", false }
+	for _, tt := range []struct {
+		name, unsound string
+		change        func(*Situation)
+		want          string
+	}{
+		{"switch", "b", ask, "c"},
+		{"switch without a sound one", "bc", ask, ""},
+		{"the agent stops", "b", leave, "c"},
+		{"it stops without a sound one", "bc", leave, "b"},
+		{"a shutdown", "b", end, "c"},
+		{"a shutdown without a sound one", "bc", end, "b"},
+		{"a full disk without a sound one", "bc", deny, "b"},
+		{"another note", "bc", func(s *Situation) { leave(s); s.View.Nodes[1].Stat.Note = "disk full" }, "c"},
+		{"sync", "bc", func(s *Situation) { leave(s); s.View.Conf.Sync = 1 }, ""},
+	} {
+		s := withUnsound(tt.unsound)
+		tt.change(&s)
+		act := Decide(s)
+		if act.Next.To != tt.want {
+			t.Errorf("%s: %s to %q, want %q", tt.name, act.Kind, act.Next.To, tt.want)
+		}
+		if tt.want == "" {
+			continue
+		}
+		s.View.Register = act.Next
+		if act := Decide(s); act.Kind != HandOver {
+			t.Errorf("%s: then %s: %s", tt.name, act.Kind, act.Why)
+		}
+		if lost := s.HandedOver(s.Own).Hist.Lost; (len(lost) > 0) != strings.Contains(tt.unsound, tt.want) {
+			t.Errorf("%s: the history has the losses %v", tt.name, lost)
+		}
+	}
+}
+
+func TestTargetDropsWritesDuringASwitch(t *testing.T) {
+	for unsound, why := range map[string]string{"bc": VerbSwitch, "b": "the agent of a is stopping"} {
+		s := withUnsound(unsound)
+		s.View.Register = s.switchTo("b", why).Next
+		if act := Decide(s); act.Next.State != Running {
+			t.Errorf("%s: %s", why, act.Kind)
+		}
+	}
+}
+
+func TestCanFailOverToUnsound(t *testing.T) {
+	s := withUnsound("bc")
+	if ok, why := CanFailOver(&s.View); !ok {
+		t.Error(why)
+	}
+	s = withUnsound("b")
+	if c := s.predictElection(); c.Winner == nil || c.Winner.Node != "c" {
+		t.Errorf("the prediction is %+v", c)
+	}
+	s.View.Conf.Sync = 1
+	if ok, _ := CanFailOver(&s.View); ok {
+		t.Error("an unsound replica counts for sync")
+	}
+}
+
+func TestElectionWithOnlyAnUnsoundBid(t *testing.T) {
+	s := withUnsound("b")
+	v := &s.View
+	v.Register = s.startElection("", true).Next
+	v.Bids = []Bid{{Node: "b", Session: "sb", ReplID: "r", Live: true, Keys: 3, Unsound: true}}
+	if c := Elect(v, v.Conf.Bid(), v.Conf.Bid()); c.Winner != nil {
+		t.Error("it did not wait for the sound replica")
+	}
+	v.Conf.Sync = 1
+	const want = "b has 3 keys and has dropped writes; compare their data"
+	if c := Elect(v, time.Hour, time.Hour); !strings.Contains(c.Why, want) {
+		t.Errorf("the advice is %q, want %q", c.Why, want)
+	}
+}
+
+// The master a has stepped down, and wins again unless the election ends while it abstains.
+func TestUnsoundBidAfterAStepDown(t *testing.T) {
+	bid := func(name string, unsound bool) Bid {
+		return Bid{Node: name, Session: "s" + name, ReplID: "r", Priority: 100, Live: true, Keys: 3, Unsound: unsound}
+	}
+	for _, tt := range []struct {
+		name  string
+		bids  []Bid
+		waits bool
+		want  string
+	}{
+		{"c is sound", []Bid{bid("b", true), bid("c", false)}, false, "c"},
+		{"neither is sound", []Bid{bid("b", true), bid("c", true)}, false, "b"},
+		{"c does not bid", []Bid{bid("b", true)}, true, "b"},
+	} {
+		s := withUnsound("b")
+		v := &s.View
+		v.Conf.TTLms = 5000
+		v.Register = s.startElection(unreachable, true).Next
+		v.Bids = tt.bids
+		wait := Elect(v, v.Conf.Bid(), v.Conf.Bid()).Wait
+		s.Since = v.Conf.Bid() + wait
+		c := Elect(v, s.Since, s.Since)
+		if (wait > 0) != tt.waits || !s.abstains() || c.Winner == nil || c.Winner.Node != tt.want {
+			t.Errorf("%s: after %v, the result is %+v", tt.name, s.Since, c)
+		}
+	}
+}
