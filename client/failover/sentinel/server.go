@@ -80,6 +80,9 @@ var ErrClosed = errors.New("sentinel: server closed")
 
 // New returns a server.
 func New(cfg Config) (*Server, error) {
+	if len(cfg.Groups) == 0 {
+		return nil, errors.New("sentinel: no group")
+	}
 	if cfg.Hold == 0 {
 		cfg.Hold = defaultHold
 	}
@@ -91,9 +94,6 @@ func New(cfg Config) (*Server, error) {
 	}
 	s := &Server{cfg: cfg, conns: make(map[*conn]bool)}
 	for _, g := range cfg.Groups {
-		if g.Source == nil {
-			return nil, errors.New("sentinel: no source of views")
-		}
 		s.groups = append(s.groups, &groupState{Group: g})
 	}
 	s.life, s.stop = context.WithCancel(context.Background())

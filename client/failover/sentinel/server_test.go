@@ -342,6 +342,6 @@ func TestClose(t *testing.T) {
 		t.Errorf("Serve after Close returns %v", err)
 	}
 	if _, err := New(Config{}); err == nil {
-		t.Error("New accepted a Config without a source")
+		t.Error("New accepted a Config without a group")
 	}
 }
