@@ -39,7 +39,7 @@ func (d *Done) Add(files int, rev int64) {
 
 // batch groups changes into transactions.
 type batch struct {
-	send  func(context.Context, client.Txn) (rev int64, err error)
+	send  func(context.Context, client.Txn) (rev int64, err error) // must not keep the slices
 	txn   client.Txn
 	steps int // files changed by txn
 	bytes int // total size of txn's values
@@ -181,8 +181,8 @@ func (b *batch) flush(ctx context.Context) error {
 		return err
 	}
 	b.done.Add(b.steps, rev)
-	b.txn.If = nil
-	b.txn.Do = nil
+	b.txn.If = b.txn.If[:0]
+	b.txn.Do = b.txn.Do[:0]
 	b.steps = 0
 	b.bytes = 0
 	return nil

@@ -158,7 +158,10 @@ func (c *checker) checkParents(ctx context.Context, paths []string) error {
 	g.SetLimit(maxReads)
 	for _, path := range paths {
 		for dir := range parents(path) {
-			if dir == "/" || c.parents[dir] || c.deleted[dir] {
+			if c.parents[dir] {
+				break // those above it are known too
+			}
+			if dir == "/" || c.deleted[dir] {
 				continue
 			}
 			c.parents[dir] = true
