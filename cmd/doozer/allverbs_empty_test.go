@@ -150,7 +150,10 @@ func (s scene) harm(line []string) (files []string) {
 		if f.Rev == revs[0] {
 			opts = append(opts, client.AtRev(f.Rev))
 		}
-		if now, err := s.DB.Get(s.Context(), f.Path, opts...); err != nil || !bytes.Equal(now.Value, f.Value) {
+		switch now, err := s.DB.Get(s.Context(), f.Path, opts...); {
+		case err != nil:
+			files = append(files, f.Path+" is gone")
+		case !bytes.Equal(now.Value, f.Value):
 			files = append(files, f.Path)
 		}
 	}
