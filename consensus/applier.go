@@ -8,23 +8,29 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// applyJob is a job for the applier, of one of five kinds. A job with a message
-// applies committed entries. A job with install replaces the state with a staged
-// snapshot; discard is called if install will never run. A job with checkpoint
-// requests a checkpoint, unless the last one was begun at the index checkpoint or
-// later. For the other kinds, see discardStaged and between.
+// jobKind says what an applyJob does.
+type jobKind int
+
+const (
+	applyEntries    jobKind = iota // applies the committed entries in message
+	installSnapshot                // replaces the state with the staged snapshot
+	discardSnapshot                // discards that snapshot, because raft did not accept it
+	beginCheckpoint                // unless the last one was begun at the index checkpoint or later
+	callBetween                    // calls between with the index and term of the last entry
+)
+
+// applyJob is a job for the applier goroutine. Its kind determines which fields are set.
 type applyJob struct {
+	kind       jobKind
 	message    *raftpb.Message
 	checkpoint uint64
-	install    func() error
-	discard    func()
-	meta       Meta
-	done       chan error
-	// discardStaged is set to discard the staged snapshot, because raft did not
-	// accept it.
-	discardStaged bool
-	// between is called between two entries, with the index and term of the first.
-	between func(Meta)
+	between    func(Meta)
+	// install installs the snapshot meta, and done receives its result. discard is called if
+	// install will never run.
+	install func() error
+	discard func()
+	meta    Meta
+	done    chan error
 }
 
 // applier runs in the applier goroutine. No other goroutine calls
@@ -51,7 +57,7 @@ func (n *Node) applier() {
 // discardInstalls discards the staged snapshots of jobs that will never run.
 func discardInstalls(jobs []applyJob) {
 	for _, j := range jobs {
-		if j.install != nil {
+		if j.kind == installSnapshot {
 			j.discard()
 		}
 	}
@@ -84,36 +90,42 @@ func (a *applier) step(j applyJob) bool {
 }
 
 func (a *applier) execute(j applyJob) error {
-	if j.checkpoint != 0 {
-		a.n.checkpoints.request(Meta{Index: a.applied, Term: a.term}, j.checkpoint)
-		return nil
-	}
-	if j.between != nil {
-		j.between(Meta{Index: a.applied, Term: a.term})
-		return nil
-	}
-	if j.discardStaged {
-		a.n.staged.discard()
-		return nil
-	}
-	if j.install != nil {
-		err := j.install()
-		if err == nil {
-			a.applied, a.term = j.meta.Index, j.meta.Term
-			a.n.storage.setMembers(j.meta.Index, j.meta.ConfState)
-			a.n.storage.recordCheckpoint(j.meta)
-			a.n.checkpoints.reset(j.meta.Index)
-			a.n.appliedIndex.set(a.applied)
-			a.n.inbox.put(func(b *loopInput) {
-				b.applied = append(b.applied, appliedReport{skippedTerm: j.meta.Term})
-			})
-			a.notifyMembersChanged()
-		}
+	switch j.kind {
+	case applyEntries:
+		return a.applyEntries(j.message)
+	case installSnapshot:
+		err := a.install(j)
 		j.done <- err
 		return err
+	case discardSnapshot:
+		a.n.staged.discard()
+	case beginCheckpoint:
+		a.n.checkpoints.request(Meta{Index: a.applied, Term: a.term}, j.checkpoint)
+	case callBetween:
+		j.between(Meta{Index: a.applied, Term: a.term})
 	}
+	return nil
+}
+
+func (a *applier) install(j applyJob) error {
+	if err := j.install(); err != nil {
+		return err
+	}
+	a.applied, a.term = j.meta.Index, j.meta.Term
+	a.n.storage.setMembers(j.meta.Index, j.meta.ConfState)
+	a.n.storage.recordCheckpoint(j.meta)
+	a.n.checkpoints.reset(j.meta.Index)
+	a.n.appliedIndex.set(a.applied)
+	a.n.inbox.put(func(b *loopInput) {
+		b.applied = append(b.applied, appliedReport{skippedTerm: j.meta.Term})
+	})
+	a.notifyMembersChanged()
+	return nil
+}
+
+func (a *applier) applyEntries(m *raftpb.Message) error {
 	begin := time.Now()
-	entries := j.message.GetEntries()
+	entries := m.GetEntries()
 	for _, e := range entries {
 		if err := a.applyEntry(e); err != nil {
 			return err
@@ -124,7 +136,7 @@ func (a *applier) execute(j applyJob) error {
 	}
 	a.n.appliedIndex.set(a.applied)
 	a.n.inbox.put(func(b *loopInput) {
-		b.applied = append(b.applied, appliedReport{responses: j.message.GetResponses(), index: a.applied, term: a.term})
+		b.applied = append(b.applied, appliedReport{responses: m.GetResponses(), index: a.applied, term: a.term})
 	})
 	a.n.checkpoints.maybeBegin(Meta{Index: a.applied, Term: a.term})
 	return nil

@@ -105,10 +105,10 @@ func (n *Node) execute() {
 	}
 	n.writes.put(out.append...)
 	for _, m := range out.apply {
-		n.applies.put(applyJob{message: m})
+		n.applies.put(applyJob{kind: applyEntries, message: m})
 	}
 	if out.checkpointNeeded {
-		n.applies.put(applyJob{checkpoint: n.storage.members.Load().index})
+		n.applies.put(applyJob{kind: beginCheckpoint, checkpoint: n.storage.members.Load().index})
 	}
 	if !n.reads.put(out.reads...) {
 		for _, b := range out.reads {
@@ -118,7 +118,7 @@ func (n *Node) execute() {
 		}
 	}
 	if out.discardSnapshot {
-		n.applies.put(applyJob{discardStaged: true}) // removing a large file takes time
+		n.applies.put(applyJob{kind: discardSnapshot}) // removing a large file takes time
 	}
 	for _, e := range out.failed {
 		if e.proposal != nil {

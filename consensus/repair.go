@@ -45,7 +45,7 @@ func (n *Node) rewrite(ctx context.Context, capture func(Meta) func() error) (Me
 	}
 	defer func() { k.idle <- struct{}{} }()
 	captured := make(chan checkpointJob, 1)
-	n.applies.put(applyJob{between: func(m Meta) {
+	n.applies.put(applyJob{kind: callBetween, between: func(m Meta) {
 		m.ConfState = n.storage.confState()
 		captured <- checkpointJob{meta: m, commit: capture(m)}
 	}})

@@ -37,7 +37,7 @@ func (s *stagedSnapshot) stage(machine StateMachine, m Meta, r io.Reader, offer 
 		discard()
 		err = ErrStopped
 	default:
-		s.job = &applyJob{meta: m, install: install, discard: discard}
+		s.job = &applyJob{kind: installSnapshot, meta: m, install: install, discard: discard}
 	}
 	s.mu.Unlock()
 	if err == nil {
@@ -302,7 +302,7 @@ func (n *Node) CheckpointNow(ctx context.Context) (Meta, error) {
 	err := n.await(ctx, func() (done bool) {
 		done, damage = n.storage.covers(index)
 		if !done && damage == nil {
-			n.applies.put(applyJob{checkpoint: index})
+			n.applies.put(applyJob{kind: beginCheckpoint, checkpoint: index})
 		}
 		return done || damage != nil
 	})
