@@ -41,7 +41,7 @@ func (api *openAPI) names(op operation, in string) string {
 	return strings.Join(names, ", ")
 }
 
-// TestReferenceOfRoutes checks that docs/reference/http.md is current.
+// TestReferenceOfRoutes checks that the routes in docs/http.md are current.
 func TestReferenceOfRoutes(t *testing.T) {
 	var api openAPI
 	if err := json.Unmarshal([]byte(readPage(t, "server/httpapi/openapi.json")), &api); err != nil {
@@ -61,5 +61,5 @@ func TestReferenceOfRoutes(t *testing.T) {
 			table += reference.Row(reference.Code(method+" "+route), op.Summary, api.names(op, "query"), api.names(op, "header"))
 		}
 	}
-	reference.Check(t, "http.md", "routes", table)
+	reference.Check(t, "../http.md", "routes", table)
 }

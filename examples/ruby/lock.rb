@@ -9,7 +9,7 @@ module Doozer
   class LockLost < StandardError; end
 
   # A mutex that is shared with `doozer lock` and all other clients. The steps are those of "Locks"
-  # in docs/protocol.md. Each lock has its own session.
+  # in client/session/FORMAT.md. Each lock has its own session.
   class Lock
     CONF = { 'v' => 1, 'mode' => 'mutex', 'limit' => 1 }.freeze
     EXISTS = 2**62 # as the rev of a condition

@@ -43,7 +43,7 @@
 //	services.md          flags                            250 *
 //	                     queues                           250 *
 //	                     barriers and sequences           250 *
-//	cron.md              cron jobs                        250 *
+//	locks.md             cron jobs                        250 *
 //	locks.md             locks and services               1000
 //	                     killed programs                  520
 //	                     kept locks                       250 *

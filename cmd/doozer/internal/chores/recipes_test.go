@@ -21,7 +21,7 @@ import (
 	"github.com/doozer-store/doozer/internal/keys"
 )
 
-// The routines of docs/ring.md, services.md, cron.md, locks.md, http.md and etcd.md.
+// The routines of docs/ring.md, services.md, locks.md, http.md and etcd.md.
 
 func replaceCache(s *site) func() {
 	return s.replaceMember("hrw", func(old, next string) []string {
