@@ -110,7 +110,7 @@ func (c *comparison) block(name, old string) (string, bool) {
 		return old, true
 	case "run":
 		return run, true
-	case mainPart, millionPart, backupPart, morePart, latencyPart, portPart, firstPart:
+	case mainPart, millionPart, backupPart, morePart, portPart:
 		if name == c.onlyPart() { // the block "run" describes another run
 			return fmt.Sprintf("%s\n%sRounds: %d.\n", c.table(name), run, c.rounds), true
 		}

@@ -59,7 +59,7 @@ func TestThePortIsReplacedAlone(t *testing.T) {
 	}
 }
 
-// The real page has a place for every figure.
+// The real page has a place for every figure, except for two parts that are only printed.
 func TestThePageHasAllRows(t *testing.T) {
 	c, path := withPage(t, readFile(t, filepath.Join("../../docs", pageName)))
 	for _, r := range allRows {
@@ -81,7 +81,8 @@ func TestThePageHasAllRows(t *testing.T) {
 	}
 	page := readFile(t, path)
 	for _, r := range allRows {
-		if !strings.Contains(page, c.expand(r.title)) {
+		onlyPrinted := r.part == latencyPart || r.part == firstPart
+		if !onlyPrinted && !strings.Contains(page, c.expand(r.title)) {
 			t.Errorf("row %s is missing", r.name)
 		}
 	}

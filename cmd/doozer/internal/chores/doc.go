@@ -44,7 +44,7 @@
 //	                     queues                           250 *
 //	                     barriers and sequences           250 *
 //	locks.md             cron jobs                        250 *
-//	locks.md             locks and services               1000
+//	                     locks and services               1000
 //	                     killed programs                  520
 //	                     kept locks                       250 *
 //	http.md              locks over HTTP                  1000
