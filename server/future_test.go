@@ -13,8 +13,8 @@ import (
 	"github.com/doozer-store/doozer/doozertest"
 )
 
-// TestRevsAtLaggingNode checks that a node tells a rev that it has yet to apply from one that
-// the store has not issued.
+// TestRevsAtLaggingNode checks that a node accepts a rev that it has yet to apply, but no rev
+// that the store has not issued.
 func TestRevsAtLaggingNode(t *testing.T) {
 	doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
 		ctx := t.Context()

@@ -18,7 +18,7 @@ const progressEvery = time.Second
 // Watch yields the changes of files that match glob. Changes that occur while the
 // client is cut off are read from the history after Heal. Some changes of volatile
 // files may then be missing. If the history no longer has all of the changes, the
-// watch fails or resyncs, like that of a real client.
+// watch fails or resyncs, like a real client's.
 func (c *Client) Watch(ctx context.Context, glob string, opts ...client.WatchOption) iter.Seq2[client.Event, error] {
 	return func(yield func(client.Event, error) bool) {
 		w := newWatch(c, glob, client.WatchConfigOf(opts...))

@@ -124,7 +124,7 @@ func (f *File) Drain(name string) error {
 // moving away from it. A node that was down gets its keys back.
 //
 // A joining node becomes the only owner of its keys. But in a stored ring of slots, that
-// needs Take: slots that are moving to the node go on moving, and Up fails if it was
+// needs Take: slots that are moving to the node keep moving, and Up fails if it was
 // called only for them.
 func (f *File) Up(name string) error {
 	s, err := f.node(name)

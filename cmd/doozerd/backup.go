@@ -162,9 +162,10 @@ func (p *program) restoreCommand() *cobra.Command {
 'doozer backup'. The other nodes join it with empty directories. First stop all
 nodes of the old cluster, or use --copy.
 
-Clients reconnect by themselves. Watches report the differences. Locks are lost,
-and acquired again. All revs increase, so no rev from after the backup is used
-twice. Nodes and clients reject the remaining nodes of the old cluster.
+Clients reconnect by themselves. Watches with a snapshot report the differences,
+and others fail. Locks are lost, and acquired again. All revs increase, so no
+rev from after the backup is used twice. Nodes and clients reject the remaining
+nodes of the old cluster.
 
 If you restore three times in quick succession, restart the clients afterwards:
 they may take the last restore for an older one, and reject it.

@@ -132,8 +132,8 @@ func (a *awaiter) parse() *doozerpb.Error {
 	return wire.ErrorOf(cmd.Validate(store.Options{MaxValue: a.h.Limits.MaxValue, MaxCommand: a.h.Limits.MaxCommand}))
 }
 
-// prepare makes a condition fail if its rev is in the future. Only a majority can tell that
-// from a rev that this node has yet to apply.
+// prepare makes a condition fail if its rev is in the future. It asks a majority first,
+// because this node may only lag.
 func (a *awaiter) prepare(ctx context.Context) *doozerpb.Error {
 	cmd := store.Command{Kind: store.Write, Conds: a.conds}
 	if !cmd.Ahead(a.h.Machine.Rev()) {

@@ -119,7 +119,7 @@ func recordCommands(t *testing.T, dir string, c *cluster.Cluster, old programs) 
 	}
 }
 
-// upgradeSteps changes the recorded commands as docs/upgrading.md tells users to.
+// upgradeSteps applies the steps of docs/upgrading.md to the recorded commands.
 var upgradeSteps = strings.NewReplacer("if /new/b rev 999999", "if /new/b exists")
 
 // replay runs a release's commands and compares what scripts depend on: the exit

@@ -121,7 +121,7 @@ func ringBalance(f *ringFlags, _ []string) func(*ring.File) error {
 }
 
 // slotNote returns a note about slots that keep their owners, although the user may expect them
-// to have moved. It returns "" if there are none.
+// to have moved. Otherwise it returns "".
 func (r *ringCall) slotNote(before, after *ring.File) string {
 	if r.action.name == "take" && len(r.args) > 1 {
 		named := map[int]bool{}
