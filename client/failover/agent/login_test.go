@@ -198,3 +198,18 @@ func TestLastRefusedReplica(t *testing.T) {
 	m.redis.Kill()
 	g.await("it is elected", func(v failover.View) bool { return v.Register.Node == o.name })
 }
+
+// TestLockedOutReplica checks that a replica whose agent can't connect doesn't count as busy.
+func TestLockedOutReplica(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 2, nil)
+	m, _ := g.awaitMaster(0)
+	g.awaitReady(m)
+	o := g.others(m)[0]
+	o.redis.Do("CONFIG", "SET", "requirepass", "other")
+	o.redis.Do("CLIENT", "KILL", "TYPE", "normal")
+	g.await("it is down, without a link", func(v failover.View) bool {
+		n, _ := v.Node(o.name)
+		return n.Stat.Role == failover.RoleDown && n.Stat.Link == ""
+	})
+}

@@ -33,7 +33,7 @@ func Decide(s Situation) Action {
 	case s.Session == "":
 		return idle("no session")
 	case !s.Valid:
-		return s.withoutStore()
+		return s.rejoinOr(idle("the session is not valid"))
 	case s.View.Restored():
 		return s.distrust()
 	}
@@ -55,19 +55,20 @@ func Decide(s Situation) Action {
 // writes of the master.
 func (s *Situation) mayCopyStranger() bool {
 	left := s.Occupant == Stranger || s.Occupant == Nobody && s.Own.Link == "down"
-	return left && s.Own.Up && !s.Own.Loading && s.Own.Source == s.View.Register.Addr
+	follows := s.Own.Up && !s.Own.Loading && s.Own.Source == s.View.Register.Addr
+	return left && follows && !s.HasLeft
 }
 
-// withoutStore decides for an agent whose session is not valid. Its view may be
+// rejoinOr decides while this agent or the master's has no valid session. The view may be
 // outdated, and an operator may be assigning roles by hand. So it only reconnects a
-// fenced Redis that has nothing to lose.
-func (s *Situation) withoutStore() Action {
+// fenced Redis that has nothing to lose, and otherwise returns wait.
+func (s *Situation) rejoinOr(wait Action) Action {
 	r := &s.View.Register
 	hasMaster := r.State == failover.Running && r.Node != s.Name && s.Occupant == TheMaster && !s.View.Restored()
 	if hasMaster && s.usable() && s.Own.Fenced && !Alone(&s.View, &s.Own) {
 		return Action{Kind: Replicate, Node: r.Node, Addr: r.Addr}
 	}
-	return idle("the session is not valid")
+	return wait
 }
 
 // distrust replaces a register from a backup by an election without a history.

@@ -292,13 +292,13 @@ func (s *Situation) follow() Action {
 	own := &s.Own
 	if !v.MasterAlive {
 		if s.Hold {
-			return idleFor(holdPoll, promised)
+			return s.rejoinOr(idleFor(holdPoll, promised))
 		}
 		why := "the agent of " + r.Node + " is gone"
 		a, ok := s.electByCommand(why)
 		if !ok {
 			if a, ok := s.postpone(why); ok {
-				return a
+				return s.rejoinOr(a)
 			}
 			a = s.startElection(why, true)
 		}

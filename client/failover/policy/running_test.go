@@ -146,12 +146,21 @@ func TestReplicaLeavesAddress(t *testing.T) {
 		if tt.link == "" {
 			own = Own{Up: true, ReplID: "r", Fenced: true, Link: "down"}
 		}
-		for _, hasStore := range []bool{true, false} {
+		for name, change := range map[string]func(*Situation){
+			"as usual":                 func(*Situation) {},
+			"without the store":        func(s *Situation) { s.Valid = false },
+			"with a promise":           func(s *Situation) { s.View.MasterAlive, s.Hold = false, true },
+			"paused, without an agent": func(s *Situation) { s.View.MasterAlive, s.View.Conf.Paused = false, true },
+		} {
 			s := runningGroup("b", own)
 			s.Occupant = tt.occupant
-			s.Valid = hasStore
+			change(&s)
 			if got := Decide(s).Kind; got != tt.want {
-				t.Errorf("%+v, with the store %t: got %s", tt, hasStore, got)
+				t.Errorf("%+v, %s: got %s", tt, name, got)
+			}
+			s.HasLeft = true
+			if Decide(s).Kind == Fence {
+				t.Errorf("%+v, %s: the agent undoes an operator's REPLICAOF", tt, name)
 			}
 		}
 	}

@@ -102,6 +102,9 @@ type Situation struct {
 	Own     Own
 	// Occupant is what the agent of a replica has last found at the master's address.
 	Occupant Occupant
+	// HasLeft reports that the agent has taken this process off that address, and has not sent it
+	// back. If it replicates from there again, an operator has chosen that.
+	HasLeft bool
 	// GateOffset is the offset in the register's history that the agent's last gate has
 	// received. Zero means unknown.
 	GateOffset int64
