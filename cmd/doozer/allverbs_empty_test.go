@@ -179,6 +179,7 @@ func TestRefusalShowsTheLine(t *testing.T) {
 			"set /app/a", "set /app/a --file -", fmt.Sprint("set /app/a --file /dev/fd/", r.Fd()), "add /app/b", "queue put mail",
 			"del -r /app/ -m 'a reason'", "mv /app/ /moved", "revert /app/ --to 10", "revert / --to 10", "undo REV --only=/app/",
 			"apply in /app/ --yes", "apply in/ /app --yes", "forget /app/", "forget /", "forget /**", "forget / --yes",
+			"forget /** --yes",
 		} {
 			n.Do("", "del", "-r", "/app")
 			rev := n.Write(t, "/app/a", "1")
