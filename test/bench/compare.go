@@ -85,7 +85,7 @@ func parseComparison(args []string) (*comparison, error) {
 		return nil, fmt.Errorf("-rows: no name matches %q; see -list", *rows)
 	}
 	if c.docs != "" && (len(c.rows) < len(allRows) && c.onlyPart() == "" || !c.withEtcd || c.profile != "") {
-		return nil, errors.New("-docs needs all rows, all backup and restore rows, or all million- or port- rows, with etcd and without -profile")
+		return nil, errors.New("-docs needs all rows, all backup and restore rows, or all million- rows, with etcd and without -profile")
 	}
 	if c.together && (c.withEtcd || *revs == "") {
 		return nil, errors.New("-together needs -revs and -etcd=false")

@@ -16,19 +16,18 @@ import (
 	"github.com/doozer-store/doozer/internal/strace"
 )
 
-// faultsArg as the first argument selects the table of faults. It is also the name of
-// that table's block in the page.
+// faultsArg as the first argument selects the table of faults.
 const faultsArg = "faults"
 
-// faultSystems are the systems that the page compares.
+// faultSystems are the systems that are compared by default.
 const faultSystems = "doozer,etcd"
 
 // faultRun compares systems under all conditions.
 type faultRun struct {
-	systems   []string
-	rounds    int
-	length    time.Duration
-	dir, docs string
+	systems []string
+	rounds  int
+	length  time.Duration
+	dir     string
 
 	setup   string             // describes the versions and the machine
 	tallies map[string][]tally // by system, in the order of conditions
@@ -42,7 +41,6 @@ func parseFaultRun(args []string) (*faultRun, error) {
 	fs.IntVar(&f.rounds, "rounds", 3, "number of times that each condition is measured")
 	fs.DurationVar(&f.length, "for", 20*time.Second, "time for which calls are started in each round")
 	fs.StringVar(&f.dir, "dir", "", "`directory` for the servers' data; the default is a temporary one")
-	fs.StringVar(&f.docs, "docs", "", "write the results to performance.md in this `directory`")
 	if err := fs.Parse(args); err != nil {
 		return nil, err
 	}
@@ -51,8 +49,6 @@ func parseFaultRun(args []string) (*faultRun, error) {
 		return nil, fmt.Errorf("%q is not a flag; see -help", fs.Arg(0))
 	case f.rounds < 1 || f.length <= 0:
 		return nil, errors.New("-rounds and -for must be positive")
-	case f.docs != "" && *names != faultSystems:
-		return nil, errors.New("-docs needs the systems " + faultSystems)
 	}
 	f.systems = strings.Split(*names, ",")
 	for _, name := range f.systems {
@@ -69,11 +65,6 @@ func parseFaultRun(args []string) (*faultRun, error) {
 func (f *faultRun) run() error {
 	if err := strace.Probe(); err != nil {
 		return err
-	}
-	if f.docs != "" { // a wrong page must be noticed before the run, not after it
-		if _, err := renderPage(f.docs, keepBlock); err != nil {
-			return err
-		}
 	}
 	dir, err := os.MkdirTemp(f.dir, "bench-")
 	if err != nil {
@@ -97,7 +88,7 @@ func (f *faultRun) run() error {
 		}
 	}
 	fmt.Print("\n", f.report())
-	return updatePage(f.docs, f.block)
+	return nil
 }
 
 // measure runs one round on a system. Each condition has its own servers. They mostly
@@ -144,12 +135,4 @@ func (f *faultRun) report() string {
 	method := fmt.Sprintf(`Rounds: %d of %v each. Calls and elections are sums, and the outage is
 		the longest of all rounds. %s`, f.rounds, f.length, f.setup)
 	return markdown(2, rows) + "\n" + wrap("", method)
-}
-
-// block is the blockFunc of the table of faults.
-func (f *faultRun) block(name, old string) (string, bool) {
-	if name == faultsArg {
-		return f.report(), true
-	}
-	return old, true
 }

@@ -54,8 +54,7 @@ func TestNetworkFindsTheDialer(t *testing.T) {
 	}
 }
 
-func TestEachRunKeepsTheOthersBlocks(t *testing.T) {
-	c, path := withPage(t, "<!-- bench run -->\n<!-- /bench -->\n<!-- bench faults -->\n<!-- /bench -->\n")
+func TestReportOfFaults(t *testing.T) {
 	f, err := parseFaultRun([]string{"-systems", "doozer"})
 	if err != nil {
 		t.Fatal(err)
@@ -64,24 +63,14 @@ func TestEachRunKeepsTheOthersBlocks(t *testing.T) {
 		f.tallies["doozer"][i].add(tally{calls: 500, ok: 499, outage: 2 * time.Second, elections: 1})
 		f.tallies["doozer"][i].add(tally{calls: 500, ok: 500, outage: time.Second, elections: 2})
 	}
-	if err := c.writePage(); err != nil {
-		t.Fatal(err)
-	}
-	for _, block := range []blockFunc{f.block, c.block} {
-		if err := updatePage(c.docs, block); err != nil {
-			t.Fatal(err)
-		}
-		page := unpadded(readFile(t, path))
-		for _, want := range []string{"-->\nCommit abc", "| doozer | 99 % of 1000 | 2.0 | 3 |"} {
-			if !strings.Contains(page, want) {
-				t.Errorf("%q is missing:\n%s", want, page)
-			}
-		}
+	const want = "| doozer | 99 % of 1000 | 2.0 | 3 |"
+	if report := unpadded(f.report()); !strings.Contains(report, want) {
+		t.Errorf("%q is missing:\n%s", want, report)
 	}
 }
 
 func TestBadFlagsOfFaults(t *testing.T) {
-	for _, args := range []string{"-systems unknown", "-systems etcd-tls", "-for 0", "-docs d -systems etcd", "disk"} {
+	for _, args := range []string{"-systems unknown", "-systems etcd-tls", "-for 0", "disk"} {
 		if _, err := parseFaultRun(strings.Fields(args)); err == nil {
 			t.Errorf("parseFaultRun(%s) succeeded, want an error", args)
 		}

@@ -48,25 +48,20 @@ const sameMachine = "Machine: as at the top"
 // in every run.
 var machineName = regexp.MustCompile(`Machine: .*, data on [^,]+`)
 
-// nameMachineOnce wraps block, so that the blocks after "run" don't repeat its machine. If "run"
-// gets another machine, the blocks that remain get their description back.
+// nameMachineOnce wraps block, so that the blocks after "run" don't repeat its machine.
 func nameMachineOnce(block blockFunc) blockFunc {
-	var before, after string // the machine of "run"
+	var top string // the machine of "run"
 	return func(name, old string) (string, bool) {
 		text, ok := block(name, old)
 		if name == "run" {
-			before = machineName.FindString(unwrap(old))
-			after = machineName.FindString(unwrap(text))
+			top = machineName.FindString(unwrap(text))
 			return text, ok
 		}
 		table, note, _ := strings.Cut(text, "\n\n")
-		if !strings.Contains(note, "Machine:") {
+		if top == "" || !strings.Contains(note, "Machine:") {
 			return text, ok
 		}
-		note = strings.Replace(unwrap(note), sameMachine, before, 1)
-		if after != "" {
-			note = strings.Replace(note, after+",", sameMachine+",", 1)
-		}
+		note = strings.Replace(unwrap(note), top+",", sameMachine+",", 1)
 		return table + "\n\n" + wrap("", note), ok
 	}
 }
@@ -106,11 +101,9 @@ func (c *comparison) block(name, old string) (string, bool) {
 	run := wrap("", fmt.Sprintf("Commit %s beside etcd %s, built with %s. Machine: %s.",
 		c.Revision, version.Version, runtime.Version(), c.Machine))
 	switch name {
-	case faultsArg:
-		return old, true
 	case "run":
 		return run, true
-	case mainPart, millionPart, backupPart, morePart, portPart:
+	case mainPart, millionPart, backupPart, morePart:
 		if name == c.onlyPart() { // the block "run" describes another run
 			return fmt.Sprintf("%s\n%sRounds: %d.\n", c.table(name), run, c.rounds), true
 		}

@@ -43,23 +43,23 @@ func TestABadPageIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestThePortIsReplacedAlone(t *testing.T) {
+func TestAPartIsReplacedAlone(t *testing.T) {
 	const main = "<!-- bench main -->\nold\n<!-- /bench -->\n"
-	c, path := withPage(t, main+"<!-- bench port -->\n<!-- /bench -->\n")
-	c = mustCompare(t, "-docs", c.docs, "-rows", "^port-")
+	c, path := withPage(t, main+"<!-- bench million -->\n<!-- /bench -->\n")
+	c = mustCompare(t, "-docs", c.docs, "-rows", "^million-")
 	if err := c.writePage(); err != nil {
 		t.Fatal(err)
 	}
 	page := readFile(t, path)
-	if !strings.HasPrefix(page, main) || !strings.Contains(page, "paging") {
-		t.Errorf("want the old main table and the new one of the port:\n%s", page)
+	if !strings.HasPrefix(page, main) || !strings.Contains(page, "a million files") {
+		t.Errorf("want the old main table and the new one of the large store:\n%s", page)
 	}
 	if !strings.Contains(page, "Commit abc") {
-		t.Errorf("the table of the port doesn't name its run:\n%s", page)
+		t.Errorf("the table of the large store doesn't name its run:\n%s", page)
 	}
 }
 
-// The real page has a place for every figure, except for two parts that are only printed.
+// The real page has a place for every figure, except for three parts that are only printed.
 func TestThePageHasAllRows(t *testing.T) {
 	c, path := withPage(t, readFile(t, filepath.Join("../../docs", pageName)))
 	for _, r := range allRows {
@@ -81,7 +81,7 @@ func TestThePageHasAllRows(t *testing.T) {
 	}
 	page := readFile(t, path)
 	for _, r := range allRows {
-		onlyPrinted := r.part == latencyPart || r.part == firstPart
+		onlyPrinted := r.part == latencyPart || r.part == portPart || r.part == firstPart
 		if !onlyPrinted && !strings.Contains(page, c.expand(r.title)) {
 			t.Errorf("row %s is missing", r.name)
 		}
@@ -95,13 +95,12 @@ func TestThePageHasAllRows(t *testing.T) {
 }
 
 func TestTheMachineIsNamedOnce(t *testing.T) {
-	const faults = "<!-- bench faults -->\ntable\n\nMachine: Xeon, data\non ext4, a sync takes 1ms.\n<!-- /bench -->\n"
-	first, path := withPage(t, "<!-- bench run -->\n<!-- /bench -->\n<!-- bench port -->\n<!-- /bench -->\n"+faults)
+	first, path := withPage(t, "<!-- bench run -->\n<!-- /bench -->\n<!-- bench million -->\n<!-- /bench -->\n")
 	for _, run := range []struct{ rows, processor, want string }{
-		{"", "Xeon", "Xeon, as at the top"},
-		{"^port-", "Xeon", "Xeon, as at the top, as at the top"},
-		{"^port-", "EPYC", "Xeon, EPYC, as at the top"},
-		{"", "EPYC", "EPYC, Xeon"}, // the faults were not measured again
+		{"", "Xeon", "Xeon"},
+		{"^million-", "Xeon", "Xeon, as at the top"},
+		{"^million-", "EPYC", "Xeon, EPYC"},
+		{"", "EPYC", "EPYC"},
 	} {
 		c := mustCompare(t, "-docs", first.docs, "-rows", run.rows)
 		c.Machine = run.processor + ", data on ext4, a sync takes 2ms"
