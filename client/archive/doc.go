@@ -27,7 +27,7 @@
 // id and epoch, and issues revs again, for other changes. Only the changes distinguish the
 // two histories. A fingerprint identifies a change by its rev, its time in nanoseconds,
 // and a hash of its operations. Each change file and each mark has the fingerprint of the
-// change before it, in the member "after". Older versions neither write nor read that member.
+// change before it, in the member "after". Stored files may lack that member.
 //
 // Three checks use fingerprints. None reads a clock.
 //

@@ -101,8 +101,8 @@ type Status struct {
 	Error, Output string
 	// Succeeded is the end of the last successful attempt, or zero.
 	Succeeded time.Time
-	// Next is the time at which the next attempt is due. It is zero if a program of
-	// an older release wrote the file.
+	// Next is the time at which the next attempt is due. It is zero if the stored
+	// record has no such time.
 	Next time.Time
 	// Requested reports whether a run was requested with Now and not completed yet.
 	Requested bool
@@ -116,7 +116,7 @@ type Status struct {
 func statusOf(f client.File) Status {
 	r := parseRecord(f.Value)
 	if r.Began.IsZero() && r.Next.IsZero() {
-		r.Began = r.Due // written by an older release
+		r.Began = r.Due // a stored record may have only Due
 	}
 	return Status{
 		Name: strings.TrimPrefix(f.Path, dir+"/"), Began: r.Began, Took: time.Duration(r.TookMs) * time.Millisecond, Host: r.Host,

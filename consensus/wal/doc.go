@@ -120,8 +120,8 @@
 // A valid batch header shows where the next batch starts. After an invalid one,
 // Salvage searches the following sectors, which may contain a client's data. That
 // data can't pass for a batch: the CRC of a batch header depends on a random salt in
-// the segment's header, which never leaves the node. Segments of older versions have
-// no salt. Salvage doesn't search in them, and continues with the next segment.
+// the segment's header, which never leaves the node. A stored segment may have
+// no salt. Salvage doesn't search in it, and continues with the next segment.
 //
 // Join combines the intact entries of several logs, for a cluster in which no
 // majority can start.

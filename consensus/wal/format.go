@@ -33,7 +33,7 @@ type segmentHeader struct {
 	first     uint64 // index of its first entry when it was created; used only in the file name
 	batch     uint64 // sequence number of its first batch
 	size      int64  // preallocated bytes, header included
-	salt      uint64 // random, so that no client knows the header's CRC; 0 in segments of older versions
+	salt      uint64 // random, so that no client knows the header's CRC; a stored segment may have 0
 }
 
 // A segment header is one sector, little endian. Magic, version and CRC keep their

@@ -25,8 +25,8 @@ import (
 //
 // The signing key stays. Clients trust it for as long as they keep their files, so a
 // successor would revoke nothing. It would only lengthen the chain that nodes send, and
-// TLS libraries limit that. Signing keys of earlier versions may have such a chain
-// already. Renew keeps it, because older files depend on it.
+// TLS libraries limit that. A stored signing key may have such a chain already.
+// Renew keeps it, because key files that were issued before depend on it.
 func Renew(dir string, names []string) (changed []string, err error) {
 	ca, known, err := readSigner(dir)
 	if err != nil {

@@ -23,7 +23,7 @@ type Expiry struct {
 const maxWarning = 30 * 24 * time.Hour
 
 // issuedPrefix begins a comment with the time at which the credential on the next line
-// was issued. It is a comment so that nodes of older versions accept the rule.
+// was issued. It is a comment because it grants nothing, and stored rules have that form.
 const issuedPrefix = "# issued "
 
 // IssuedLine returns the line to put before a credential that was issued at t.

@@ -84,8 +84,8 @@ func compareJSON(dir, name string, v any) error {
 	defer f.Close()
 	wholefile.DropCache(f, 0, 0)
 	have, err := io.ReadAll(io.LimitReader(f, int64(len(want))+1))
-	older := want[:len(want)-checksumLineSize] // as earlier versions write it
-	if err == nil && !bytes.Equal(have, want) && !bytes.Equal(have, older) {
+	unsummed := want[:len(want)-checksumLineSize] // a stored file may lack its checksum
+	if err == nil && !bytes.Equal(have, want) && !bytes.Equal(have, unsummed) {
 		return fmt.Errorf("%s is damaged: it differs from what the node wrote", f.Name())
 	}
 	return err

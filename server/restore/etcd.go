@@ -42,7 +42,7 @@ func fixEtcdKeys(st *store.Store, node string) (leases int) {
 			replay(st, node, etcdfile.Message("a restore", m), store.Op{Path: e.Path(), Value: e.Value()})
 		}
 	}
-	if len(keys) > 0 { // older versions keep the old revisions in their messages
+	if len(keys) > 0 { // stored changes may have the old revisions in their messages
 		change(st, node, store.Op{Path: etcdfile.Compacted, Value: strconv.AppendInt(nil, st.Rev(), 10)})
 	}
 	return leases

@@ -11,8 +11,8 @@ import (
 	"github.com/doozer-store/doozer/server/access"
 )
 
-// parsedSentences are the texts that one doozer program writes and another one parses. Released
-// programs run beside today's, so these words must never change. Add none: use a typed field.
+// parsedSentences are the texts that one doozer program writes and another one parses. Those of the
+// previous release run beside today's, so these words must stay. Add none: use a typed field.
 var parsedSentences = []struct {
 	reader string
 	words  string

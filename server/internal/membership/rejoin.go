@@ -77,8 +77,8 @@ func (m *Member) awaitMajority(old *datadir.Remains) (addr string, err error) {
 	}
 }
 
-// askForAddresses returns the client addresses of the peers that welcome old. Earlier
-// versions don't save them, and an upgrade is a likely time to find damage.
+// askForAddresses returns the client addresses of the peers that welcome old. A data
+// directory may lack spare.json, which has them.
 func (m *Member) askForAddresses(old *datadir.Remains) (addrs []string) {
 	if old.Past == nil {
 		return nil

@@ -85,10 +85,10 @@ func (t *trust) checkKey(h *peerpb.Hello, by credentials.AuthInfo) error {
 }
 
 // tooOld returns the error for a peer that does not report the runs of its data directory.
-// Such a node also knows only the first members.
+// Without them, nothing would show that it has lost data.
 func tooOld(name, version string) error {
 	return fmt.Errorf("node %s runs doozerd %s, which is too old to run beside this one: "+
-		"stop all nodes and upgrade them together, or upgrade to release 36895c71 first", name, version)
+		"stop all nodes and upgrade them together", name, version)
 }
 
 // checkConnected accepts or refuses the peer that answered this node's own hello.
