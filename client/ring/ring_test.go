@@ -114,13 +114,16 @@ func TestAllocations(t *testing.T) {
 // deviation returns the relative standard deviation of the shares of all nodes that
 // own keys.
 func deviation(r *Ring) float64 {
-	var list []float64
+	var n, sum, squares float64
 	for _, s := range r.Shares() {
 		if s.Ideal > 0 {
-			list = append(list, s.Share/s.Ideal)
+			x := s.Share / s.Ideal
+			n++
+			sum += x
+			squares += x * x
 		}
 	}
-	return Deviation(list)
+	return math.Sqrt(max(0, n*squares-sum*sum)) / sum
 }
 
 // 100 nodes have equal shares to within 4 % (hrw) or 2 % (slots), whatever their

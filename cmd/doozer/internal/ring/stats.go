@@ -156,7 +156,7 @@ func (c *command) printShares(r *ring.Ring) error {
 			return err
 		}
 	}
-	j.Deviation = sixth(ring.Deviation(ratios))
+	j.Deviation = sixth(deviation(ratios))
 	if c.Format == cli.FormatJSON {
 		return cli.PrintJSON(c.Stdout, j)
 	}
@@ -214,7 +214,7 @@ func (c *command) ringWords(r *ring.Ring, file string) error {
 		for s, n := range m.Counts {
 			m.Shares[s] = sixth(float64(n) / math.Max(float64(j.Words), 1))
 		}
-		m.Deviation = sixth(ring.Deviation(m.Shares))
+		m.Deviation = sixth(deviation(m.Shares))
 		m.Moves = sixth(m.Moves / math.Max(float64(j.Words), 1))
 	}
 	if c.Format == cli.FormatJSON {
@@ -226,7 +226,7 @@ func (c *command) ringWords(r *ring.Ring, file string) error {
 // methodsOf returns the nodes that own keys, and the methods to compare. The last
 // method is the ring. To show what moves when a server is added, it also uses a
 // ring with one more node.
-func methodsOf(r *ring.Ring) (servers []string, methods []ring.Method, err error) {
+func methodsOf(r *ring.Ring) (servers []string, methods []method, err error) {
 	index := map[string]int{}
 	for _, s := range r.Shares() {
 		if s.Share > 0 {
@@ -257,11 +257,11 @@ func methodsOf(r *ring.Ring) (servers []string, methods []ring.Method, err error
 		}
 		return index[r.Owner(key).Name]
 	}
-	return servers, append(ring.Methods(), ring.Method{Name: "ring", Pick: pick}), nil
+	return servers, append(textbookMethods(), method{Name: "ring", Pick: pick}), nil
 }
 
 // tally reads words from in, one per line, and counts them in rows.
-func tally(in io.Reader, rows []methodJSON, methods []ring.Method, n int) (words int, err error) {
+func tally(in io.Reader, rows []methodJSON, methods []method, n int) (words int, err error) {
 	text, err := usertext.NewReader(in)
 	if err != nil {
 		return 0, fmt.Errorf("read the words: %w", err)
