@@ -13,9 +13,9 @@ import { waitFor } from './time.js'
 // body with receipts, which fetch can't receive.
 const LARGE_BODY = 8192
 
-export const UNPROVEN =
+const UNPROVEN =
   'the port has no TLS, so it may belong to another cluster: ' +
-  'check the address, upgrade the node, or add a token of this cluster'
+  'check the address, or use http:// and a token for a proxy'
 
 /**
  * A response. Either `chunks` or `drain` reads its body.

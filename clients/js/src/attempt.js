@@ -1,9 +1,6 @@
 // One attempt of a request, at one node.
 
-import { UNPROVEN } from './adapters.js'
 import { errorFromResponse, RetryableError } from './errors.js'
-import { decoder } from './file.js'
-import { noop } from './runtime.js'
 import { Aborter, Deadline, now, onAbort, TIMED_OUT, waitFor } from './time.js'
 
 /** @import { Adapter, Incoming } from './adapters.js' */
@@ -35,7 +32,6 @@ export class Attempt {
    * @returns {Promise<Incoming>}
    */
   async send({ route, method = 'GET', query = {}, headers = {}, body }) {
-    if (this.endpoint.unproven) await this.#checkToken()
     const given = Object.entries(query).filter(([, value]) => value != null)
     const params = given.map(([name, value]) => [name, `${value}`])
     const url = this.endpoint.url + route + (params.length > 0 ? `?${new URLSearchParams(params)}` : '')
@@ -44,23 +40,6 @@ export class Attempt {
     this.lastHeard = now()
     if (response.status >= 200 && response.status <= 299) return response
     throw errorFromResponse(response.status, await this.readAll(response), this.endpoint.url)
-  }
-
-  /**
-   * Checks that a port without TLS knows the token, and so is this cluster's. A cluster without keys accepts any token.
-   * But it calls the caller by its address and port, and no identity has a colon.
-   */
-  async #checkToken() {
-    const init = { method: 'GET', headers: {}, aborter: this.#aborter }
-    let reason = UNPROVEN
-    try {
-      const response = await this.#adapter.send(`${this.endpoint.url}/v1/status`, init, noop)
-      const { identity } = JSON.parse(decoder.decode(await this.readAll(response)))
-      if (identity && !identity.includes(':')) return
-    } catch (error) {
-      if (error instanceof RetryableError) reason = error.message
-    }
-    throw new RetryableError(reason, { rejected: true })
   }
 
   /** @param {Incoming} response */

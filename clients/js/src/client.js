@@ -14,7 +14,7 @@ import {
 } from './arguments.js'
 import { ConflictError, DoozerError, NotFoundError } from './errors.js'
 import { StoredFile, toBase64, toBytes } from './file.js'
-import { followFiles, followLeader, followService, isPlainAddress, leaderPath } from './follow.js'
+import { followFiles, followLeader, followService, leaderPath } from './follow.js'
 import { hold, Lock } from './lock.js'
 import { Queues } from './queue.js'
 import { Registration } from './registration.js'
@@ -298,8 +298,7 @@ export class Client {
       const call = { route: nameRoute('services', name), ...this.#limits(checkOptions(options, ['signal'])) }
       /** @type {{ instances: { addr: string, meta?: Record<string, string> }[] }} */
       const { instances } = (await this.#transport.read(call)).json()
-      const plain = instances.filter(({ addr }) => isPlainAddress(addr)) // older nodes don't check
-      return plain.map(({ addr, meta = {} }) => ({ addr, meta }))
+      return instances.map(({ addr, meta = {} }) => ({ addr, meta }))
     })
   }
 

@@ -179,7 +179,7 @@ function instancesIn(files) {
  * Reports whether an address is one word without markup, as in the Go package registry.
  * @param {string} addr
  */
-export const isPlainAddress = (addr) => /^([\p{L}\p{M}\p{N}\-._~:/?=@%+,[\]]|&[a-z]\w*=)+$/u.test(addr)
+const isPlainAddress = (addr) => /^([\p{L}\p{M}\p{N}\-._~:/?=@%+,[\]]|&[a-z]\w*=)+$/u.test(addr)
 
 /** @param {object} meta */
 const isStrings = (meta) => classOf(meta) === 'Object' && Object.values(meta).every((text) => typeof text === 'string')

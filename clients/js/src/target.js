@@ -4,7 +4,7 @@ import { checkString } from './arguments.js'
 import { isFile, settingIn } from './keys.js'
 import { classOf, nodejs } from './runtime.js'
 
-/** @typedef {{ url: string, mayBePlain?: boolean, unproven?: boolean }} Endpoint */
+/** @typedef {{ url: string, mayBePlain?: boolean }} Endpoint */
 
 /**
  * Returns the addresses, the key file and the option stay of a URI.

@@ -25,7 +25,6 @@ from ._discovery import (
     ServiceFollower,
     decode_instances,
     decode_leader,
-    is_plain,
     when_different,
 )
 from ._errors import Closed, Conflict, NotFound
@@ -282,7 +281,6 @@ class Client:
         """Return the instances of a service with their metadata, sorted by address."""
         reply = self._send(Request("GET", f"/v1/services/{checked_name(name)}")).json()
         found = [Instance(i["addr"], i.get("meta", {})) for i in reply["instances"]]
-        found = [i for i in found if is_plain(i.addr)]  # Older nodes don't check.
         return sorted(found, key=lambda instance: instance.addr)
 
     def follow_service(

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import http.client
 import ipaddress
-import json
 import os
 import socket
 import ssl
 from collections.abc import Iterable, Sequence
 from concurrent import futures
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Union
@@ -26,8 +24,6 @@ StrPath = Union[str, "os.PathLike[str]"]
 WEB_PORT = 8000
 GRPC_PORT = 8046
 DEFAULT_KEY = "~/.config/doozer/key"
-# The most bytes that are read from a port which may belong to another program.
-MAX_STATUS = 1 << 20
 # Every node certificate from `doozerd init` is valid for this name.
 ANY_NODE = "doozer"
 # The reason of the ssl.SSLError with which a node rejects TLS 1.2.
@@ -131,33 +127,12 @@ class Target:
         try:
             return self._dial_tls(node, limit)
         except ssl.SSLError as error:
-            # A web port on loopback may lack TLS, even in a cluster with keys.
-            needs_tls = node.scheme or not node.is_loopback
+            # With only a token, a loopback port may lack TLS. A key or CA demands it.
+            needs_tls = node.scheme or not node.is_loopback or self.key or self.ca
             unverified = isinstance(error, ssl.SSLCertVerificationError)
             if needs_tls or unverified or ssl_reason(error) == VERSION_REJECTED:
                 raise
-            if (self.key or self.ca) and not self._knows_token(node, limit):
-                raise
             return _dial(node, limit)
-
-    def _knows_token(self, node: Endpoint, limit: Limit) -> bool:
-        """Report whether a port without TLS knows the token, and so is this cluster's.
-
-        A cluster without keys accepts any token. But it calls the caller by its address
-        and port, and no identity has a colon.
-        """
-        if not self.token:
-            return False
-        headers = {"Authorization": f"Bearer {self.token}"}
-        with closing(http.client.HTTPConnection(node.host, node.port)) as connection:
-            connection.sock = _dial(node, limit)
-            connection.request("GET", node.prefix + "/v1/status", headers=headers)
-            try:
-                status = json.loads(connection.getresponse().read(MAX_STATUS))
-            except (http.client.HTTPException, ValueError):
-                return False
-        identity = status.get("identity") if isinstance(status, dict) else None
-        return isinstance(identity, str) and identity != "" and ":" not in identity
 
     def _dial_tls(self, node: Endpoint, limit: Limit) -> socket.socket:
         # Reading the files for each connection picks up renewed keys. If they are

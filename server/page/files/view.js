@@ -61,7 +61,6 @@ export const thinnedNote = (oldest) =>
 // It names the gaps, if there are any.
 /** @param {Reach & { dir?: string }} reach @param {Gap[] | null} [gaps] */
 export function reachNote({ dir, oldest, since }, gaps) {
-  if (oldest && !since) return null // an older node
   const further = dir ? ' Quiet files may reach further.' : ''
   const text = oldest ? `Undo reaches back to ${clock(must(since))}.${further}` : 'Undo reaches back to the beginning.'
   return h('p.dim.reach', null, text, gaps && gaps.length > 0 && [' ', gapText(gaps)])

@@ -45,7 +45,7 @@ export type Gap = Pick<RawEntry, 'path' | 'dir' | 'rev' | 'time'>
 export type Page = { rev: number; last: boolean; files: Entry[]; gaps: Gap[] }
 export type WatchEvent = { kind: string; id: string; rev: number; changes: Change[] }
 
-/** Reach has the lowest rev at which files can be read. An older node omits its time. */
+/** Reach has the lowest rev at which files can be read. It has no time if that rev is 0. */
 export type Reach = { oldest: number; since?: string }
 
 /** Status is the response to /v1/status. */
