@@ -11,7 +11,7 @@
 // must be kept. The test prints the failed writes and the longest pause of each step.
 //
 // Each machine has its own DNS cache of 30 s, and the caches expire at different times. So some
-// nodes reach a new pod long before the others do. The readiness probe of 0.3.0 lets the next pod
+// nodes reach a new pod long before the others do. A probe of /readyz alone lets the next pod
 // stop during that time. With that probe, the test must fail:
 //
 //	DOOZER_TEST_TIER=3 go test -v -timeout 1h ./test/kubernetes -run Kubernetes/round -old-probe

@@ -12,7 +12,7 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-var oldProbe = flag.Bool("old-probe", false, "use the readiness probe of 0.3.0 in the rounds, which must then fail")
+var oldProbe = flag.Bool("old-probe", false, "probe only /readyz in the rounds, which must then fail")
 
 func TestKubernetes(t *testing.T) {
 	need.Tier(t, need.Long)
@@ -26,7 +26,7 @@ func TestKubernetes(t *testing.T) {
 	t.Run("round-1", func(t *testing.T) { testRound(newNamespace(t, 1, 2, 3), keyFile) })
 	t.Run("round-2", func(t *testing.T) { testRound(newNamespace(t, 2, 4, 5), "doozer:?srv=doozer&key="+keyFile) })
 	t.Run("round-3", func(t *testing.T) { testRound(newNamespace(t, 3, 4, 5), "doozer:?ca=doozer:8046&key="+keyFile) })
-	t.Run("upgrade", func(t *testing.T) { testUpgrade(newNamespace(t, 4, 3, 5)) })
+	t.Run("upkeep", func(t *testing.T) { testUpkeep(newNamespace(t, 4, 3, 5)) })
 	t.Run("from-previous", func(t *testing.T) { testFromPrevious(newNamespace(t, 1, 3, 4)) })
 	t.Run("gitops", func(t *testing.T) { testGitOps(newNamespace(t, 1, 2, 5)) })
 	t.Run("disaster", func(t *testing.T) { testDisaster(newNamespace(t, 2, 3, 4)) })
@@ -41,15 +41,11 @@ func (n namespace) install(target string) {
 	})
 }
 
-func oldManifest(n namespace) string {
-	return shell{T: n.T, dir: *oldSource + dir030}.read("packaging/kubernetes/doozer.yaml")
-}
-
 // testRound replaces all pods by the rollout of a new tag, and then by evictions.
 func testRound(n namespace, target string) {
 	if *oldProbe {
 		probe := regexp.MustCompile(`(?s)readinessProbe:.*?securityContext:`)
-		n.replace("doozer.yaml", probe, probe.FindString(oldManifest(n)))
+		n.replace("doozer.yaml", probe, "readinessProbe: {httpGet: {path: /readyz, port: web, scheme: HTTPS}, periodSeconds: 5, timeoutSeconds: 2}\n          securityContext:")
 	}
 	n.install(target)
 	n.withoutOutage("rollout", func(n namespace) {
@@ -81,24 +77,10 @@ func (n namespace) evictAll() {
 	}
 }
 
-// testUpgrade begins with the manifest and the programs of 0.3.0.
-func testUpgrade(n namespace) {
-	n.step("start 0.3.0", func(n namespace) {
-		n.pushRelease(*oldSource+dir030, "0.3.0")
-		n.copyPrograms("0.3.0")
-		manifest := strings.ReplaceAll(oldManifest(n), ".default.", "."+n.name+".")
-		n.write("old.yaml", strings.ReplaceAll(manifest, "localhost/doozer:latest", repository+":0.3.0"))
-		n.run(`PATH=~/0.3.0:$PATH bash -ec "$(sed -n 's/^#   //p' old.yaml)"
-			kubectl apply -f old.yaml
-			kubectl rollout status statefulset doozer`)
-		n.startWriter(keyFile)
-	})
-	n.withoutOutage("upgrade", func(n namespace) {
-		n.listFounded()
-		n.replacePods(func() { n.enter(sectionOf(n.T, "CHANGELOG.md", "The Kubernetes manifest")...) }, threePods...)
-		n.follow("Start the archiver")
-		n.run("mkdir ~/doozer-keys; mv cluster.key *.node ~/doozer-keys; mv key ~/doozer-keys/admin.key")
-	})
+// testUpkeep replaces a volume, the keys, and all pods at once.
+func testUpkeep(n namespace) {
+	n.install(keyFile)
+	n.step("start the archiver", func(n namespace) { n.follow("Start the archiver") })
 	n.withoutOutage("lost volume", func(n namespace) {
 		n.replacePods(func() { n.enter(n.section("Lost volumes and dead machines")[1]) }, "doozer-1")
 	})

@@ -116,7 +116,7 @@ func (n namespace) follow(heading string) {
 	n.enter(n.section(heading)...)
 }
 
-// inPod runs doozer as an administrator. It also works with the manifest of 0.3.0.
+// inPod runs doozer as an administrator.
 const inPod = "kubectl exec doozer-0 -- doozer -a /nodes/doozer-0.node "
 
 // step runs a subtest. If that ends early, so does the test, because later steps depend on it.

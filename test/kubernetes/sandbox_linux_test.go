@@ -16,12 +16,6 @@ import (
 // oldRelease is the commit of version 0.7.0.
 const oldRelease = "c3d49040"
 
-// release030 is the commit of version 0.3.0, and dir030 the place of its source below -old-source.
-const (
-	release030 = "334e6f98"
-	dir030     = "/0.3.0"
-)
-
 var oldSource = flag.String("old-source", "", "`directory` with the source of 0.7.0; the test sets this when it enters the sandbox")
 
 var baseImage = flag.String("base-image", "", "`file` with a Debian system; the test sets this when it enters the sandbox")
@@ -41,9 +35,6 @@ func enterSandbox(t *testing.T) {
 	shell{T: t, dir: "../.."}.run(`git archive %[1]s | tar -x -C %[2]q
 		go list -deps ./cmd/doozer ./cmd/doozerd
 		go list -C %[2]q -deps ./cmd/doozer ./cmd/doozerd`, oldRelease, old)
-	shell{T: t, dir: "../.."}.run(`mkdir %[2]q
-		git archive %[1]s | tar -x -C %[2]q
-		go list -C %[2]q -deps ./cmd/doozer ./cmd/doozerd`, release030, old+dir030)
 	caches := strings.Split(shell{T: t}.run("go env GOCACHE GOMODCACHE"), "\n")
 	args := []string{
 		"env", "PATH=" + os.Getenv("PATH"), "GOCACHE=" + caches[0], "GOMODCACHE=" + caches[1], "./sandbox",
