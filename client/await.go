@@ -23,8 +23,7 @@ type Await struct {
 	// For is the maximum duration of the wait. If it is zero, Await returns the
 	// current state at once.
 	For time.Duration
-	// AtMost is the number of such files that may remain. If it is positive, nodes
-	// before version 0.1.0 fail with ErrBadRequest.
+	// AtMost is the number of such files that may remain.
 	AtMost int
 }
 

@@ -69,7 +69,6 @@ func (c *Client) gaps(ctx context.Context, req *doozerpb.ListRequest, cfg ReadCo
 	req.GapsOnly = true
 	cfg.Limit = 0
 	cfg.Partial = func(gap Gap) { list = append(list, gap) }
-	// An older node sends the files instead. It would have failed if there were a gap.
 	err = c.pages(ctx, req, req.Glob, &cfg, func(*entry, int) bool { return false })
 	return list, err
 }

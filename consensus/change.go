@@ -16,7 +16,7 @@ import (
 // committed. To prevent two leaders, raft requires that a node knows this before
 // its log gets the next change. For nodes without a later entry, see votes.go.
 
-// change proposes ch and returns its index. Its errors are those of ChangeMembers.
+// change proposes ch and returns its index. Its errors are those of Change.
 func (c *core) change(ch Change) (index uint64, err error) {
 	switch {
 	case c.role != raft.StateLeader:

@@ -242,7 +242,7 @@ func (c *cluster) change(ch Change) {
 				continue
 			}
 			ctx, cancel := context.WithTimeout(c.t.Context(), time.Second)
-			err := n.ChangeMembers(ctx, ch)
+			err := n.changeAndWait(ctx, ch)
 			cancel()
 			if m := n.storage.members.Load(); err == nil && (m.joint() || !ch.appliedIn(m)) {
 				c.t.Fatalf("the change %+v was reported as done, but the members are %+v", ch, n.Members())
@@ -260,7 +260,7 @@ func (c *cluster) change(ch Change) {
 func (c *cluster) changeAt(id uint64, ch Change) (err error) {
 	c.t.Helper()
 	poll.Until(c.t, "a node that is ready for a change", func() bool {
-		err = c.node(id).ChangeMembers(c.t.Context(), ch)
+		err = c.node(id).changeAndWait(c.t.Context(), ch)
 		return !errors.Is(err, ErrChanging)
 	})
 	return err
@@ -464,4 +464,53 @@ func TestCheckpointNow(t *testing.T) {
 			t.Errorf("the log begins after %d, want 1", base)
 		}
 	})
+}
+
+// changeAndWait calls Change, and waits until n has applied the change and no joint state remains.
+func (n *Node) changeAndWait(ctx context.Context, c Change) error {
+	index, err := n.Change(c)
+	if err != nil {
+		return err
+	}
+	poll := time.NewTicker(n.cfg.Tick)
+	defer poll.Stop()
+	for {
+		applied := n.Applied() // read before the members, which change first
+		switch m := n.storage.members.Load(); {
+		case m.index < index && applied >= index:
+			return ErrNotLeader // another leader has put another entry at this index
+		case m.index < index || m.joint():
+		case c.appliedIn(m):
+			return nil
+		default:
+			return ErrUnknown
+		}
+		select {
+		case <-poll.C:
+		case <-ctx.Done():
+			return fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
+		case <-n.failed:
+			return ErrUnknown
+		case <-n.stopping:
+			return ErrUnknown
+		}
+	}
+}
+
+// proposeAny proposes any membership change that raft supports.
+func (n *Node) proposeAny(cc raftpb.ConfChangeI) error {
+	_, err := n.inLoop(func(c *core) (uint64, error) { return c.proposeChange(cc) })
+	return err
+}
+
+// appliedIn reports whether m is the result of the change.
+func (c Change) appliedIn(m *membership) bool {
+	for _, p := range c.parts() {
+		for _, id := range p.ids {
+			if m.role(id) != p.after {
+				return false
+			}
+		}
+	}
+	return true
 }

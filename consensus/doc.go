@@ -69,7 +69,7 @@
 //
 // # Membership changes
 //
-// ChangeMembers, called on the leader, adds learners, promotes and demotes nodes,
+// Change, called on the leader, adds learners, promotes and demotes nodes,
 // or removes learners, in one step. A change of several nodes goes through a joint
 // state. In this state, elections, commits and reads need a majority of both the
 // old and the new voters. Raft ends the joint state by itself. Members returns the

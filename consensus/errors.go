@@ -19,7 +19,7 @@ var (
 	// can't know whether the command was or will be applied.
 	ErrUnknown = errors.New("outcome unknown")
 	// ErrNoLeader is returned by TransferLeadership when no peer can take over, and
-	// by ChangeMembers when the leader would be demoted and no other voter can
+	// by Change when the leader would be demoted and no other voter can
 	// lead.
 	ErrNoLeader = errors.New("no other node can lead")
 	// ErrNotLeader is returned for a membership change on a node that does not

@@ -1,7 +1,6 @@
 package consensus
 
 import (
-	"context"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -128,60 +127,15 @@ type Change struct {
 	Remove  []uint64 // learners that leave; a voter must be demoted first
 }
 
-// ChangeMembers makes a membership change. It must be called on the leader, and
-// returns when this node has applied the change and no joint state remains. A
-// leader that would be demoted transfers leadership first and returns ErrNotLeader.
-// ChangeMembers must then be called on the next leader. A single voter makes the
-// change itself.
+// Change begins a membership change on the leader. It returns once c is in the log, with its
+// index there. Members shows when the change is done. A leader that would be demoted transfers
+// leadership first and returns ErrNotLeader; call Change again on the next leader. A single voter
+// makes the change itself.
 //
-// ErrNotLeader, ErrNoLeader (no other voter can lead), ErrChanging, ErrBadChange
-// and ErrStopped mean that nothing was done. After ErrUnknown, which is also
-// returned when ctx is done, call Members to see the outcome.
-func (n *Node) ChangeMembers(ctx context.Context, c Change) error {
-	index, err := n.Change(c)
-	if err != nil {
-		return err
-	}
-	poll := time.NewTicker(n.cfg.Tick)
-	defer poll.Stop()
-	for {
-		applied := n.Applied() // read before the members, which change first
-		switch m := n.storage.members.Load(); {
-		case m.index < index && applied >= index:
-			return ErrNotLeader // another leader has put another entry at this index
-		case m.index < index || m.joint():
-		case c.appliedIn(m):
-			return nil
-		default:
-			return ErrUnknown
-		}
-		select {
-		case <-poll.C:
-		case <-ctx.Done():
-			return fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
-		case <-n.failed:
-			return ErrUnknown
-		case <-n.stopping:
-			return ErrUnknown
-		}
-	}
-}
-
-// Change is like ChangeMembers, but returns once c is in the leader's log, with its index
-// there. Members shows when the change is done.
+// ErrNotLeader, ErrNoLeader (no other voter can lead), ErrChanging, ErrBadChange and ErrStopped
+// mean that nothing was done. After ErrUnknown, call Members to see the outcome.
 func (n *Node) Change(c Change) (index uint64, err error) {
 	return n.inLoop(func(core *core) (uint64, error) { return core.change(c) })
-}
-
-// ProposeConfChange proposes any membership change that raft supports. It returns
-// once the change is in the leader's log, which does not mean that it is committed.
-// ErrNotLeader and ErrChanging mean that it is not in the log.
-func (n *Node) ProposeConfChange(ctx context.Context, cc raftpb.ConfChangeI) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	_, err := n.inLoop(func(c *core) (uint64, error) { return c.proposeChange(cc) })
-	return err
 }
 
 // inLoop runs f in the loop and waits for its result, which never takes long.
@@ -201,18 +155,6 @@ func (n *Node) inLoop(f func(*core) (uint64, error)) (index uint64, err error) {
 	case <-n.stopping:
 		return 0, ErrUnknown
 	}
-}
-
-// appliedIn reports whether m is the result of the change.
-func (c Change) appliedIn(m *membership) bool {
-	for _, p := range c.parts() {
-		for _, id := range p.ids {
-			if m.role(id) != p.after {
-				return false
-			}
-		}
-	}
-	return true
 }
 
 // memberRole is the role of a node outside of a joint state.

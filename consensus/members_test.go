@@ -24,7 +24,7 @@ func (c *cluster) addLearner() {
 	poll.Until(c.t, "a proposed membership change", func() bool {
 		return slices.ContainsFunc(c.ids, func(id uint64) bool {
 			n := c.node(id)
-			return n != nil && n.ProposeConfChange(c.t.Context(), cc) == nil
+			return n != nil && n.proposeAny(cc) == nil
 		})
 	})
 }

@@ -432,7 +432,7 @@ func TestConfChange(t *testing.T) {
 		change := func(cc raftpb.ConfChangeI) {
 			t.Helper()
 			poll.Until(t, "a proposed membership change", func() bool {
-				return c.node(l).ProposeConfChange(t.Context(), cc) == nil
+				return c.node(l).proposeAny(cc) == nil
 			})
 		}
 		node := new(uint64(4))

@@ -12,7 +12,7 @@ import (
 // a single goroutine, one at a time and in any order. The goroutines of a Node call
 // the same functions, so a simulation tests the real code and not a copy. Node's
 // other methods, such as Propose, ReadIndex and Receive, work as usual. Any step
-// may make the node fail: see Node.Done. ChangeMembers, CheckpointNow,
+// may make the node fail: see Node.Done. Change, CheckpointNow,
 // TransferLeadership and Node.Stop wait for goroutines and can't be used: see
 // Change, Transfer and Stop.
 type Stepper struct {

@@ -35,11 +35,8 @@ import (
 //   - A message is delayed, repeated or relayed. A response names its request, which was made after
 //     the read began, and whose context no process uses again. Each request has its own witnesses,
 //     and counts a node once. A relay only copies bytes, so the sender is authentic.
-//   - A node is of an earlier release. As a reader it names no term, and gets raft's round. As a
-//     leader it ignores the additional fields, and makes the round. As a follower it drops the
-//     request.
 //
-// So witnesses may be lacking, and the leader also makes raft's round unless the request waives it.
+// Witnesses may be lacking, so the leader also makes raft's round unless the request waives it.
 // The first proof to arrive counts. A reader waives the round once witnesses have confirmed a
 // read, and until it has to repeat a request. That costs time only if the way to the witnesses is
 // longer than the detour through the leader.

@@ -261,8 +261,8 @@ func TestWitnessesThatProveNothing(t *testing.T) {
 	}
 }
 
-// TestReadWithoutWitnesses has followers that drop read requests, as those of earlier releases
-// do. Only the first read after they began to do so waits for a timeout.
+// TestReadWithoutWitnesses has followers that drop read requests. Only the first
+// read after they began to do so waits for a timeout.
 func TestReadWithoutWitnesses(t *testing.T) {
 	const reader = 2
 	l := newLedLab(t, &raftpb.ConfState{Voters: []uint64{1, 2, 3, 4, 5}})
@@ -290,8 +290,8 @@ func TestReadWithoutWitnesses(t *testing.T) {
 	wantRound()
 }
 
-// TestReadAtLeaderOfEarlierRelease passes a request straight to raft, as such a leader does.
-func TestReadAtLeaderOfEarlierRelease(t *testing.T) {
+// TestRaftIgnoresWitnessFields passes a request straight to raft.
+func TestRaftIgnoresWitnessFields(t *testing.T) {
 	l := newLedLab(t, &raftpb.ConfState{Voters: []uint64{1, 2, 3}})
 	l.read(2)
 	n := l.beginRead(2)

@@ -88,16 +88,6 @@ type Report struct {
 	Interrupted bool
 }
 
-// Passed reports whether all checks of all runs passed.
-func (r *Report) Passed() bool {
-	for i := range r.Runs {
-		if !r.Runs[i].Passed() {
-			return false
-		}
-	}
-	return len(r.Runs) > 0
-}
-
 // Skip names a drill that was skipped or invalid, with the reason and, if possible,
 // a remedy.
 type Skip struct{ Drill, Why string }

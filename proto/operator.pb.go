@@ -452,9 +452,7 @@ func (x *WishResponse) GetRev() int64 {
 type BackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Send the node's own state, without asking a majority. It may be out of date.
-	Local bool `protobuf:"varint,1,opt,name=local,proto3" json:"local,omitempty"`
-	// Has no effect, except that it speeds up the backup at a node of version 0.3.0.
-	Restartable   bool `protobuf:"varint,2,opt,name=restartable,proto3" json:"restartable,omitempty"`
+	Local         bool `protobuf:"varint,1,opt,name=local,proto3" json:"local,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -492,13 +490,6 @@ func (*BackupRequest) Descriptor() ([]byte, []int) {
 func (x *BackupRequest) GetLocal() bool {
 	if x != nil {
 		return x.Local
-	}
-	return false
-}
-
-func (x *BackupRequest) GetRestartable() bool {
-	if x != nil {
-		return x.Restartable
 	}
 	return false
 }
@@ -705,10 +696,9 @@ const file_doozer_v1_operator_proto_rawDesc = "" +
 	"\x02in\x18\x02 \x01(\tR\x02in\"K\n" +
 	"\fWishResponse\x12)\n" +
 	"\x06header\x18\x01 \x01(\v2\x11.doozer.v1.HeaderR\x06header\x12\x10\n" +
-	"\x03rev\x18\x02 \x01(\x03R\x03rev\"G\n" +
+	"\x03rev\x18\x02 \x01(\x03R\x03rev\"+\n" +
 	"\rBackupRequest\x12\x14\n" +
-	"\x05local\x18\x01 \x01(\bR\x05local\x12 \n" +
-	"\vrestartable\x18\x02 \x01(\bR\vrestartable\"O\n" +
+	"\x05local\x18\x01 \x01(\bR\x05localJ\x04\b\x02\x10\x03\"O\n" +
 	"\x0eBackupResponse\x12)\n" +
 	"\x06header\x18\x01 \x01(\v2\x11.doozer.v1.HeaderR\x06header\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\"\f\n" +

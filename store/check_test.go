@@ -67,34 +67,3 @@ func TestImage(t *testing.T) {
 		sameRecords(t, fmt.Sprint("level ", level), got, want)
 	}
 }
-
-// TestImageInSteps gives up an Image after each of its steps in turn.
-func TestImageInSteps(t *testing.T) {
-	r := sampleStore(t)
-	for i := range 2 * imageStep {
-		r.must(fmt.Sprintf("/many/%d=v", i))
-	}
-	steps := 0
-	im := r.s.ImageUnless(func() bool {
-		steps++
-		return false
-	})
-	got := records{}
-	if err := im.Records(got.put); err != nil {
-		t.Fatal(err)
-	}
-	sameRecords(t, "the image", got, snapshot(t, r.s))
-	if want := len(im.versions); steps != want {
-		t.Errorf("%d steps, want %d", steps, want)
-	}
-	for last := 1; last <= steps; last++ {
-		done := 0
-		im := r.s.ImageUnless(func() bool {
-			done++
-			return done == last
-		})
-		if im != nil || done != last {
-			t.Errorf("it went on after step %d", last)
-		}
-	}
-}

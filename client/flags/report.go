@@ -30,8 +30,7 @@ type report struct {
 	// none.
 	Rev int64 `json:"rev"`
 	// Flags contains the names of the flags that the program has asked for. It is
-	// nil if the program uses an older version of this package, or if the store had no
-	// room for the names.
+	// nil if the store had no room for the names.
 	Flags []string `json:"flags"`
 	// Old contains the flags whose earlier values are still in use, with the rev of
 	// the oldest such value.
@@ -106,8 +105,8 @@ func (f *Flags) sendReports(ctx context.Context, file *owned.File) {
 
 // Used reports whether a program of the group uses the flag. Call it before Await to
 // detect a misspelled name, for which Await has nothing to wait for. A program uses a
-// flag from its first call of a method such as Bool. Programs with an older version
-// of this package count as users of all flags.
+// flag from its first call of a method such as Bool. Programs whose report has no
+// names count as users of all flags.
 func Used(ctx context.Context, st session.Store, group, name string) (bool, error) {
 	if err := owned.CheckName(group); err != nil {
 		return false, fmt.Errorf("group: %w", err)

@@ -300,7 +300,7 @@ func TestDirectoryForGlob(t *testing.T) {
 		"access add --write": {refused(cli.StatusError, "access add new --write /app --read '/**'")},
 		"access add --except": {
 			{Line: "access add page --write '/**' --except /app --out page.key"},
-			{Line: "access show page", Stdout: `.*except /app\nexcept /app/\*\*\n.*`}, // for older nodes
+			{Line: "access show page", Stdout: `.*except /app\n.*`},
 			denied("-a page.key get /app/db/password"),
 			{Line: "access add hand --out hand.key"},
 			{Line: "set /ctl/access/hand --file hand"},

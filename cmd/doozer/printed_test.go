@@ -38,7 +38,7 @@ type writeCase struct {
 // TestPrintedUndo runs the commands that write in a random order, beside a colleague. Each must
 // print only its own revs, and what it prints must take back all of its changes.
 func TestPrintedUndo(t *testing.T) {
-	seeds := need.Size[uint64](1, 3) // there are three kinds of caller
+	seeds := need.Size[uint64](1, 2) // there are two kinds of caller
 	if need.AtLeast(need.Long) {
 		seeds = 30
 	}
@@ -47,18 +47,15 @@ func TestPrintedUndo(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			withKeys(t, atLevel2, func(t *testing.T, n *clitest.Node) { // there, 129 files need two transactions
 				w := &printedWorld{T: t, node: n, random: rand.New(rand.NewPCG(seed, 0)), theirs: snapshot{}}
-				if seed%3 > 0 {
+				if seed%2 > 0 {
 					stderrOf(t, n, "access add me --out me.key --write /1 --write /2 --write '/app/**' --write '/new/**' --write '/flag/*' --write '/ring/*'")
 					w.key = " -a me.key"
-				}
-				if seed%3 == 2 {
-					asOlderNode(n)
 				}
 				cases := w.cases()
 				w.random.Shuffle(len(cases), func(i, j int) { cases[i], cases[j] = cases[j], cases[i] })
 				n.Intercept(w.interfere)
 				for _, c := range cases {
-					w.check(c, seed%3 == 2)
+					w.check(c)
 				}
 			})
 		})
@@ -185,7 +182,7 @@ var (
 )
 
 // check runs c, and undoes what it has printed. It leaves the files as they were.
-func (w *printedWorld) check(c writeCase, olderNode bool) {
+func (w *printedWorld) check(c writeCase) {
 	start := w.writeTheirs()
 	var prepared []int64
 	if c.prepare != "" {
@@ -221,8 +218,6 @@ func (w *printedWorld) check(c writeCase, olderNode bool) {
 	case c.idle:
 	case len(revs) > 1 || strings.Contains(stderr, "to undo this"):
 		w.undo(printedUndo(w.T, stderr))
-	case olderNode: // a bare rev needs --only there
-		w.undo("undo " + printed)
 	default:
 		w.undo("undo " + printed + w.key)
 	}

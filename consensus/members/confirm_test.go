@@ -103,11 +103,3 @@ func TestProbeCountsOnce(t *testing.T) {
 		}
 	}
 }
-
-func TestProbeCallsProbed(t *testing.T) {
-	l := &leader{v: view("a b c~standby | d+", 3)}
-	l.step("").Probe(10)
-	if s := l.step("d"); s.Idle() {
-		t.Errorf("the probe doesn't count: %+v", s)
-	}
-}

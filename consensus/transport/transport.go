@@ -177,7 +177,7 @@ func (t *Transport) Forward(to, term uint64, ids []uint64, data [][]byte) bool {
 }
 
 // Forwarding returns the size of the large commands that Forward has accepted, but that
-// have not reached the peer yet. It is 0 for a peer that is too old to confirm them.
+// have not reached the peer yet.
 func (t *Transport) Forwarding(to uint64) int {
 	l := t.link(to)
 	if l == nil {

@@ -9,8 +9,8 @@ import (
 )
 
 // recordChecker is an io.WriteCloser that checks the SHA-256 of a state, and its records against
-// their hashes. The SHA-256 alone doesn't show damage on the disk of the node, and older nodes
-// don't look for any. A goroutine reads the records until Close.
+// their hashes. The SHA-256 alone doesn't show damage on the disk of the node.
+// A goroutine reads the records until Close.
 type recordChecker struct {
 	*io.PipeWriter
 	done chan struct{}

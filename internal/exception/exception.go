@@ -2,8 +2,7 @@
 // "doozer apply --exclude" protects.
 //
 // A right that misses its files is noticed at once, but an exception that misses them is
-// not. So an exception hides all files that its author may have meant. Nodes apply this
-// to all rules, and "doozer access add" spells it out for nodes of earlier releases.
+// not. So an exception hides all files that its author may have meant.
 package exception
 
 import (

@@ -1,5 +1,5 @@
 // Package readiness finds out whether a cluster would accept writes without any one of its
-// voters. It uses only what every client can see, at nodes from version 0.1.0 on.
+// voters. It uses only what every client can see.
 //
 // The other voters must be a majority, must store entries, and must reach each other without the
 // stopped voter. So Check demands that

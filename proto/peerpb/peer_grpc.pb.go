@@ -268,7 +268,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Mesh keeps nodes connected over thin and broken links. It shares the port and the
-// rules for a Hello with Peer. Older nodes answer UNIMPLEMENTED.
+// rules for a Hello with Peer.
 type MeshClient interface {
 	// Control carries pings, and the Raft messages that may overtake others. It has its
 	// own connection, so that they never wait for large values. The caller opens it
@@ -321,7 +321,7 @@ type Mesh_TunnelClient = grpc.BidiStreamingClient[TunnelFrame, TunnelFrame]
 // for forward compatibility.
 //
 // Mesh keeps nodes connected over thin and broken links. It shares the port and the
-// rules for a Hello with Peer. Older nodes answer UNIMPLEMENTED.
+// rules for a Hello with Peer.
 type MeshServer interface {
 	// Control carries pings, and the Raft messages that may overtake others. It has its
 	// own connection, so that they never wait for large values. The caller opens it

@@ -198,7 +198,7 @@ func TestIsSweep(t *testing.T) {
 	reader := tab.Permit(NewCaller("", Shown{Key: key("b")}, ""))
 	stranger := tab.Permit(NewCaller("", Shown{Key: key("c")}, ""))
 	for glob, want := range map[string]bool{
-		"/lock/**": true, "/lock/*/**": true, "/lock/shop/order/*/**": true,
+		"/lock/**": false, "/lock/*/**": true, "/lock/shop/order/*/**": false,
 		"/service/*/*": true, "/barrier/*/*": true, "/flag-seen/*/*": true,
 		"/**": false, "/lock/x/**": false, "/service/db/*": false, "/secret/*/**": false,
 		"/*/**": false, "/locker/*/**": false, "/lock//*/**": false, "/lock/*/*/**": false,

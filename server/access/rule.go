@@ -249,7 +249,7 @@ func texts(globs []*store.Glob) (list []string) {
 }
 
 // Rights describes the rights that the rule grants. It names at most five globs for
-// each right. The undo of doozer 0.3.0 parses the result, so its form must not change.
+// each right.
 func (r *Rule) Rights() string {
 	if r.Admin {
 		return "everything"

@@ -14,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/restore"
 )
 
@@ -72,7 +73,7 @@ func TestRestoredNode(t *testing.T) {
 		c.stop("a", "b", "c")
 		for i := range 3 {
 			dir := filepath.Join(t.TempDir(), "new")
-			r, err := RestoreBackup(Restore{From: file, Rev: first + int64(i), DataDir: dir, Name: "a", Copy: i == 1})
+			r, err := restore.FromBackup(t.Context(), restore.Options{From: file, Rev: first + int64(i), DataDir: dir, Name: "a", Copy: i == 1})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -102,11 +103,11 @@ func TestRestoredNode(t *testing.T) {
 		}
 		// A restore that fails must leave nothing behind.
 		dir := t.TempDir()
-		for what, r := range map[string]Restore{
+		for what, r := range map[string]restore.Options{
 			"choose a moment in between": {From: file, Rev: 1 << 40, DataDir: dir},
 			"is not a node name":         {From: file, DataDir: dir, Name: "a/b"},
 		} {
-			_, err := RestoreBackup(r)
+			_, err := restore.FromBackup(t.Context(), r)
 			there, readErr := os.ReadDir(dir)
 			if err == nil || !strings.Contains(err.Error(), what) || readErr != nil || len(there) != 0 {
 				t.Errorf("%+v: %v, and there are %v", r, errors.Join(err, readErr), there)
@@ -124,7 +125,7 @@ func TestLeftBehind(t *testing.T) {
 	c.ready()
 	c.stop("a", "b", "c")
 	b := c.config("b")
-	if _, err := Recover(b.DataDir, b.DataDir+"-new", []string{"a", "c"}); err != nil {
+	if _, err := restore.Recover(t.Context(), b.DataDir, b.DataDir+"-new", []string{"a", "c"}); err != nil {
 		t.Fatal(err)
 	}
 	b.DataDir += "-new"
@@ -141,7 +142,7 @@ func TestLeftBehind(t *testing.T) {
 		if err := c.refusal(c.config(name)); !errors.Is(err, ErrRemoved) {
 			t.Errorf("%s started again: %v", name, err)
 		}
-		if err := Reopen(c.config(name).DataDir); err != nil {
+		if err := datadir.Reopen(c.config(name).DataDir); err != nil {
 			t.Error(err)
 		}
 	}
@@ -157,7 +158,7 @@ func TestRecoverNothing(t *testing.T) {
 	c.start("c")
 	c.stop("c")
 	into := filepath.Join(t.TempDir(), "new")
-	if _, err := Recover(c.config("c").DataDir, into, nil); err == nil || !strings.Contains(err.Error(), "has no data of its cluster") {
+	if _, err := restore.Recover(t.Context(), c.config("c").DataDir, into, nil); err == nil || !strings.Contains(err.Error(), "has no data of its cluster") {
 		t.Errorf("recover: %v", err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/server/restore"
 )
 
 // A restore leaves the entry of a live program in its queue. The sweep deletes it, and spares the
@@ -30,7 +31,7 @@ func TestSweepAfterRestore(t *testing.T) {
 		c.stop("a")
 
 		cfg.DataDir = filepath.Join(t.TempDir(), "new")
-		if _, err := RestoreBackup(Restore{From: file, DataDir: cfg.DataDir, Name: "a"}); err != nil {
+		if _, err := restore.FromBackup(t.Context(), restore.Options{From: file, DataDir: cfg.DataDir, Name: "a"}); err != nil {
 			t.Fatal(err)
 		}
 		c.startWith("a", cfg)

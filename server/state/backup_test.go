@@ -241,21 +241,3 @@ func TestBackupOfDamagedMemory(t *testing.T) {
 	watchVersion(m).Value().Value()[0] ^= 1
 	wantEnd(t, openBackup(t, m, BackupConfig{Spools: roomySpools(t)}), store.ErrDamaged)
 }
-
-func TestDeprecatedOpenRedacted(t *testing.T) {
-	m := busyMachine(t)
-	if err := m.Checkpoint(consensus.Meta{Index: 1})(); err != nil {
-		t.Fatal(err)
-	}
-	omit := func(path string) bool { return path == "/d/7" }
-	want := wantEnd(t, openBackup(t, m, BackupConfig{Omit: omit}), nil)
-	r, err := m.OpenRedacted(omit)
-	if err != nil {
-		t.Fatal(err)
-	}
-	size, measureErr := r.Measure(func(_, _ []byte) {})
-	got, readErr := io.ReadAll(r)
-	if err := errors.Join(measureErr, readErr, r.Close()); err != nil || size != int64(len(want)) || !bytes.Equal(got, want) {
-		t.Errorf("%d of %d bytes, want %d: %v", len(got), size, len(want), err)
-	}
-}

@@ -27,10 +27,8 @@ func (m *Machine) ViewFor(who access.Caller, fn func(View)) {
 	fn(View{m.st, m.limits.Visits, m.Permit(who)})
 }
 
-// Rev returns the current rev, and Oldest the oldest readable rev.
+// Rev returns the current rev.
 func (v View) Rev() int64 { return v.st.Rev() }
-
-func (v View) Oldest() int64 { return v.st.Oldest() }
 
 // Reach shows when the files of g have changed, so it requires the right to read them. A nil
 // g stands for the whole tree, and requires none.

@@ -70,18 +70,6 @@ func WriteIDOf(id *doozerpb.WriteId) writeID {
 	return writeID{id.GetClient(), id.GetSeq(), id.GetAck()}
 }
 
-// NextRequest decodes the first request of b, an encoded DoRequest, into r and
-// returns the rest of b. ok is false at the end of b. If err is not nil, the
-// boundary of the next request is unknown and the stream can't continue. An error
-// that only affects this request is in r.Err.
-func NextRequest(b []byte, r *Request) (rest []byte, ok bool, err error) {
-	rest, ok, err = PeekRequest(b, r)
-	if ok && err == nil {
-		err = r.Decode()
-	}
-	return rest, ok, err
-}
-
 // Decode completes PeekRequest.
 func (r *Request) Decode() error {
 	if r.encoded == nil {
@@ -92,8 +80,12 @@ func (r *Request) Decode() error {
 	return Unmarshal(b, r.Msg)
 }
 
-// PeekRequest is like NextRequest, but leaves r.Msg empty until r.Decode is called. So the
-// caller can first make room for r.Size bytes.
+// PeekRequest finds the first request of b, an encoded DoRequest, and returns the rest of b. ok
+// is false at the end of b. It leaves r.Msg empty until r.Decode is called, so the caller can
+// first make room for r.Size bytes.
+//
+// If err is not nil, the boundary of the next request is unknown and the stream can't continue.
+// An error that only affects this request is in r.Err.
 func PeekRequest(b []byte, r *Request) (rest []byte, ok bool, err error) {
 	for len(b) > 0 {
 		num, typ, n := protowire.ConsumeTag(b)

@@ -87,7 +87,7 @@ func decodeAll(b []byte) (*doozerpb.DoRequest, error) {
 	out := &doozerpb.DoRequest{}
 	for {
 		var r Request
-		rest, ok, err := NextRequest(b, &r)
+		rest, ok, err := nextRequest(b, &r)
 		if err != nil || !ok {
 			return out, err
 		}
@@ -169,7 +169,7 @@ func TestTxnWithTooManyPartsIsNotUnpacked(t *testing.T) {
 	}
 	b, _ := proto.Marshal(&doozerpb.DoRequest{Requests: []*doozerpb.Request{{Tag: 1, Op: &doozerpb.Request_Txn{Txn: txn}}}})
 	var r Request
-	if _, ok, err := NextRequest(b, &r); !ok || err != nil {
+	if _, ok, err := nextRequest(b, &r); !ok || err != nil {
 		t.Fatal(ok, err)
 	}
 	if r.Err.GetCode() != doozerpb.Code_BAD_REQUEST || len(r.Msg.(*doozerpb.TxnRequest).Ops) != 0 {
@@ -258,7 +258,7 @@ func BenchmarkDecodeRequests(b *testing.B) {
 	for b.Loop() {
 		var r Request
 		n := 0
-		for rest, ok, err := NextRequest(data, &r); ok || err != nil; rest, ok, err = NextRequest(rest, &r) {
+		for rest, ok, err := nextRequest(data, &r); ok || err != nil; rest, ok, err = nextRequest(rest, &r) {
 			if err != nil || r.Err != nil {
 				b.Fatal(err, r.Err)
 			}
@@ -268,4 +268,13 @@ func BenchmarkDecodeRequests(b *testing.B) {
 			b.Fatalf("%d requests", n)
 		}
 	}
+}
+
+// nextRequest calls PeekRequest and Decode.
+func nextRequest(b []byte, r *Request) (rest []byte, ok bool, err error) {
+	rest, ok, err = PeekRequest(b, r)
+	if ok && err == nil {
+		err = r.Decode()
+	}
+	return rest, ok, err
 }

@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/doozer-store/doozer/server/access"
 )
 
 // parsedSentences are the texts that one doozer program writes and another one parses. Those of the
@@ -19,7 +17,6 @@ var parsedSentences = []struct {
 	// files has the number of string literals with these words in each file.
 	files map[string]int
 }{
-	{"doozer undo of 0.3.0", "; it may: ", map[string]int{"server/access/permit.go": 1}},
 	{"doozer cluster ready", "the link from %s to %s at ", map[string]int{
 		"server/internal/membership/links.go": 1,
 		"internal/readiness/view.go":          1,
@@ -44,16 +41,6 @@ func TestParsedSentences(t *testing.T) {
 				t.Errorf("%s has %q in %d strings, want %d: %s parses these words", file, s.words, got, want, s.reader)
 			}
 		}
-	}
-
-	// The first sentence continues with the rights.
-	rule, err := access.Parse("web", "read /a\nread /b\nread /c\nread /d\nread /e\nread /f\nwrite /a\nwrite /b/**\nexcept /b/secret\n")
-	if err != nil {
-		t.Fatal(err)
-	}
-	const want = "read /a /b /c /d /e and 1 more, write /a /b/**, except /b/secret"
-	if got := rule.Rights(); got != want {
-		t.Errorf("the rights in a denial are %q, but doozer undo of 0.3.0 expects %q", got, want)
 	}
 }
 

@@ -167,7 +167,7 @@ func (m *Member) requestJoinAt(ctx context.Context, addr string, r *doozerpb.Joi
 	switch {
 	case status.Code(err) == codes.Unimplemented:
 		return nil, status.Error(codes.Unimplemented,
-			"this is its peer port, or its version is too old: use its client address, such as h1:8046, or upgrade the cluster first")
+			"this is its peer port: use its client address, such as h1:8046")
 	case err != nil:
 		return nil, err
 	case bytes.Equal(who.GetIncarnation(), r.GetIncarnation()): // a name may resolve to another address next time

@@ -13,7 +13,7 @@ func TestDoubtfulRules(t *testing.T) {
 		n.Addr = n.Cluster.URI()
 		for _, step := range []clitest.Step{
 			{Line: "access add a --token --read '/etcd/**' --except /etcd/password"},
-			{Line: "access show a", Stdout: `.*except /etcd/password=\n.*`},
+			{Line: "access show a", Stdout: `.*except /etcd/password\n.*`},
 			{Line: "access add a --except /etcd/secret,keys", Stderr: ".*has a comma.*"},
 			{Line: "access add a --except /password", Stderr: `[^\n]*excepts nothing[^\n]*\n`},
 			{Line: "access add a --session --except /session/secret", Stderr: ".*stays readable.*"},

@@ -246,7 +246,7 @@ func (s *revSearch) partialRev(ctx context.Context, db *client.Client, reach cli
 }
 
 // firstRev returns the first rev of the store's history, unless w is before it. It is for
-// files whose reach has no time: they have lost no history, or the node is too old to say.
+// files whose reach has no time, because they have lost no history.
 func (w *When) firstRev(ctx context.Context, db *client.Client, reach client.Reach) (int64, error) {
 	opts := w.logOptions()
 	if reach.Oldest == 0 { // it doesn't matter what other directories have lost
