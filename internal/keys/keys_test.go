@@ -624,3 +624,17 @@ func TestByteOrderMark(t *testing.T) {
 		t.Errorf("%+v, %v", f, err)
 	}
 }
+
+// A key is a secret even in an encoding that doozer doesn't read.
+func TestHasSecretInUTF16(t *testing.T) {
+	text, err := os.ReadFile(filepath.Join(cluster(t), "key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	wide := strings.Join(strings.Split(string(text), ""), "\x00") + "\x00"
+	for _, mark := range []string{"", "\xff\xfe"} {
+		if !HasSecret([]byte(mark + wide)) {
+			t.Errorf("no secret found with the mark %q", mark)
+		}
+	}
+}

@@ -172,8 +172,6 @@ func TestSavedScripts(t *testing.T) {
 		"clean": clean, "CR LF": crlf, "without the last end": strings.TrimSuffix(crlf, "\r\n"),
 		"mark": "\xef\xbb\xbf" + clean, "mark, CR LF": "\xef\xbb\xbf" + crlf,
 		"UTF-16LE": clitest.Saved(crlf, binary.LittleEndian, true), "UTF-16BE": clitest.Saved(crlf, binary.BigEndian, true),
-		"UTF-16LE without a mark": clitest.Saved(clean, binary.LittleEndian, false),
-		"UTF-16BE without a mark": clitest.Saved(clean, binary.BigEndian, false),
 	} {
 		text, err := cli.ReadText(strings.NewReader(input))
 		if err != nil {
@@ -186,7 +184,10 @@ func TestSavedScripts(t *testing.T) {
 		}
 	}
 	for input, want := range map[string]string{
-		"\xff\xfe\x00\x00s\x00\x00\x00": "UTF-32", "\xff\xfes": "truncated", "\xff\xfes\x00\x00\xd8": "invalid characters",
+		clitest.Saved(clean, binary.LittleEndian, false): "UTF-16 without a byte-order mark",
+		clitest.Saved(clean, binary.BigEndian, false):    "UTF-16 without a byte-order mark",
+		"\xff\xfe\x00\x00s\x00\x00\x00":                  "UTF-32",
+		"\x00\x00\xfe\xff\x00\x00\x00s":                  "UTF-32",
 	} {
 		if _, err := cli.ReadText(strings.NewReader(input)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", input, err, want)
