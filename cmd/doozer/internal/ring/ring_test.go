@@ -96,6 +96,7 @@ func TestRingWords(t *testing.T) {
 	crlf := strings.ReplaceAll(words.String(), "\n", "\r\n")
 	for name, text := range map[string]string{
 		"CR LF": crlf, "mark": "\ufeff" + crlf, "UTF-16": clitest.Saved(crlf, binary.LittleEndian, true),
+		"CR": strings.ReplaceAll(crlf, "\n", ""), "spaces": strings.ReplaceAll(words.String(), "\n", " \n \n"),
 	} {
 		if inv := n.Do(text, "ring", "words", "stats", "--words", "-", "-o", "json"); inv.Stdout.String() != clean {
 			t.Errorf("%s: %s%s, want %s", name, &inv.Stdout, &inv.Stderr, clean)

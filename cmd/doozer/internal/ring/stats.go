@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"strconv"
+	"strings"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/ring"
@@ -268,16 +269,18 @@ func tally(in io.Reader, rows []methodJSON, methods []method, n int) (words int,
 	}
 	lines := bufio.NewScanner(text)
 	for lines.Scan() {
-		word := lines.Text()
-		if word == "" {
-			continue
-		}
-		words++
-		for i, m := range methods {
-			at := m.Pick(word, n)
-			rows[i].Counts[at]++
-			if m.Pick(word, n+1) != at {
-				rows[i].Moves++
+		for word := range strings.SplitSeq(lines.Text(), "\r") {
+			word = strings.TrimSpace(word)
+			if word == "" {
+				continue
+			}
+			words++
+			for i, m := range methods {
+				at := m.Pick(word, n)
+				rows[i].Counts[at]++
+				if m.Pick(word, n+1) != at {
+					rows[i].Moves++
+				}
 			}
 		}
 	}
