@@ -3,6 +3,7 @@ package files
 import (
 	"bytes"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -54,6 +55,9 @@ func scriptLine(t *client.Txn, line string) error {
 	word, rest, _ := strings.Cut(strings.TrimLeft(line, " \t"), " ")
 	word = strings.TrimSpace(word)
 	if word == "" || word[0] == '#' {
+		if strings.Contains(strings.TrimSpace(line), "\r") { // the comment would hide the next lines
+			return errOnlyCR
+		}
 		return nil
 	}
 	switch word {
@@ -95,6 +99,8 @@ func scriptLine(t *client.Txn, line string) error {
 	return nil
 }
 
+var errOnlyCR = errors.New("the lines end in CR only: save the script with LF or CR LF")
+
 // checkEnd rejects a value that contains a line end: a final CR if only some lines
 // end in CR LF, or a CR before the next line if all lines end in CR alone.
 func checkEnd(path, value string) error {
@@ -104,7 +110,7 @@ func checkEnd(path, value string) error {
 	}
 	for _, word := range []string{"if", "set", "set64", "del"} {
 		if strings.Contains(value, "\r"+word+" ") {
-			return fmt.Errorf("the lines end in CR only: save the script with LF or CR LF")
+			return errOnlyCR
 		}
 	}
 	return nil

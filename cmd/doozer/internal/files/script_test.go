@@ -56,6 +56,7 @@ func TestParseScriptRefuses(t *testing.T) {
 		{"set", "line 1: missing path"},
 		{"set /a 1\nset /b 2\r\n", "line 2: the value of /b ends in a carriage return"},
 		{"set /a 1\rset /b 2\r", "ends in a carriage return"},
+		{"# why\rif /a missing\nset /a 1", "line 1: the lines end in CR only"},
 		{"set /a 1\rset /b 2", "the lines end in CR only"},
 		{"set /a\tb", "/a is followed by a tab"},
 		{"set /a\u00a0b", "/a is followed by a tab or a special space"},
