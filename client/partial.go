@@ -27,8 +27,7 @@ type partial func(Gap)
 // have only a part of a transaction. Other reads ignore this option.
 //
 // If the history drops a deletion during the walk, only a later call of Gaps may report its
-// directory. Below level 4, and if nothing at all is known at the rev, the error is still
-// ErrTooLate.
+// directory. If nothing at all is known at the rev, the error is still ErrTooLate.
 func Partial(fn func(Gap)) ReadOption { return partial(fn) }
 
 func (o partial) read(c *ReadConfig) { c.Partial = o }
@@ -40,8 +39,7 @@ func (c *Client) Gaps(ctx context.Context, glob string, opts ...ReadOption) ([]G
 }
 
 // RevAt returns a rev for a Walk with Partial, at which all known files of glob are as they
-// were at the time t. It fails with ErrTooLate if nothing is known at that time, and with
-// ErrBadRequest below level 4.
+// were at the time t. It fails with ErrTooLate if nothing is known at that time.
 func (c *Client) RevAt(ctx context.Context, glob string, t time.Time, opts ...ReadOption) (int64, error) {
 	const beforeAll, afterAll = 1, 1 << 62 // nanoseconds
 	since1970 := t.Sub(time.Unix(0, 0))    // unlike UnixNano, it doesn't overflow

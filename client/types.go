@@ -27,7 +27,7 @@ type File struct {
 	// Message is the author's description of the change.
 	Message string
 	// Created is the rev at which the file was created. Version counts its writes since
-	// then, from 1. Both are 0 for a deletion, and in a cluster below level 3.
+	// then, from 1. Both are 0 for a deletion.
 	Created, Version int64
 }
 
@@ -192,8 +192,7 @@ type NodeStatus struct {
 	Footprint Footprint
 }
 
-// Footprint is the memory of a store in bytes, as level 4 counts it. Below that level, it
-// shows what the raise will change.
+// Footprint is the memory of a store in bytes.
 type Footprint struct {
 	Size                  int64 // of the current files and their directories
 	History, HistoryLimit int64
@@ -242,7 +241,7 @@ func Unchanged(path string, rev int64) Cond {
 // rev, the rev at which the caller has read it. dir need not exist. It may also be a prefix
 // that is followed by **. The condition also fails if rev has left the history of dir.
 //
-// It needs the right to read all these files, and a cluster of level 3.
+// It needs the right to read all these files.
 func DirUnchanged(dir string, rev int64) Cond {
 	return Cond{Path: dir, Kind: CondDirUnchanged, Rev: rev}
 }
@@ -263,7 +262,7 @@ func DelOp(path string) Op { return Op{Path: path, Del: true} }
 
 // Txn is a transaction. If all conditions hold, all operations are applied at one
 // rev; otherwise none are. A transaction can have up to 8 MiB, with 65,535 conditions and
-// as many operations; below level 3 only 128 of each. It can't write a path twice.
+// as many operations. It can't write a path twice.
 //
 // Conditions may name files that the transaction does not write. For
 // example, a write can depend on the token of a lock.

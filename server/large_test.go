@@ -18,10 +18,10 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// startLevel3 is like start, for a node that accepts large transactions.
-func startLevel3(t *testing.T, limits quota.Limits) *node {
+// startRaised is like start, for a node that accepts large transactions.
+func startRaised(t *testing.T, limits quota.Limits) *node {
 	n := start(t, limits)
-	n.apply(t, store.Command{Kind: store.System, Ops: []store.Op{{Path: store.LevelFile, Value: []byte("3")}}})
+	n.apply(t, store.Command{Kind: store.System, Ops: []store.Op{{Path: store.LevelFile, Value: []byte("4")}}})
 	return n
 }
 
@@ -50,7 +50,7 @@ func txnReq(tag uint64, txn *doozerpb.TxnRequest) *doozerpb.Request {
 // them gets a message, wherever it began.
 func TestWatchesShareALargeRev(t *testing.T) {
 	const changes = 5000
-	n := startLevel3(t, quota.Limits{ResponseBytes: 1 << 20, ResponseStall: time.Hour})
+	n := startRaised(t, quota.Limits{ResponseBytes: 1 << 20, ResponseStall: time.Hour})
 	first := n.set(t, "/a/small", "")
 	large := n.setMany(t, changes, "/a/%d")
 	n.set(t, "/a/small", "")
@@ -81,7 +81,7 @@ func TestWatchesShareALargeRev(t *testing.T) {
 // Watches of different large revs wait for memory, and get it when a stalled one is closed.
 func TestLargeRevsWaitForMemory(t *testing.T) {
 	const changes = 5000
-	n := startLevel3(t, quota.Limits{ResponseBytes: 3 << 19, ResponseStall: 50 * time.Millisecond})
+	n := startRaised(t, quota.Limits{ResponseBytes: 3 << 19, ResponseStall: 50 * time.Millisecond})
 	for range 2 {
 		rev := n.setMany(t, changes, "/a/%d")
 		sendOnly(t.Context(), t, n.slowAs(""), doozerpb.Doozer_Watch_FullMethodName, &doozerpb.WatchRequest{Glob: "/a/*", From: rev})
@@ -108,7 +108,7 @@ func TestLargeRevsWaitForMemory(t *testing.T) {
 }
 
 func limitProposalSteps(t *testing.T) {
-	n := startLevel3(t, quota.Limits{ProposalSteps: 100})
+	n := startRaised(t, quota.Limits{ProposalSteps: 100})
 	rev := n.setMany(t, 1000, "/d/k%d")
 	prefix := &doozerpb.TxnRequest{Conditions: []*doozerpb.Condition{{Path: "/d/k**", If: &doozerpb.If{Kind: doozerpb.If_DIR_UNCHANGED, Rev: rev}}}}
 	deep := strings.Repeat("/a", 24)
@@ -137,7 +137,7 @@ func limitProposalSteps(t *testing.T) {
 
 // Two heavy writes fill the budget. Further ones wait until their deadline, and others don't.
 func TestHeavyWritesWait(t *testing.T) {
-	n := startLevel3(t, quota.Limits{ProposalSteps: 6 * quota.HeavySteps})
+	n := startRaised(t, quota.Limits{ProposalSteps: 6 * quota.HeavySteps})
 	heavy := strings.Repeat("/a", 2000)
 	d := openDo(t, n)
 	n.c.set(func(f *fakeConsensus) { f.held = true })
@@ -167,7 +167,7 @@ func TestHeavyWritesWait(t *testing.T) {
 // A write that has become too expensive gets the result of its first attempt. If it is refused
 // instead, a late first attempt fails too.
 func TestExpensiveWriteIsAppliedOnce(t *testing.T) {
-	n := startLevel3(t, quota.Limits{})
+	n := startRaised(t, quota.Limits{})
 	ctx := testContext(t)
 	client := n.apply(t, store.Command{Kind: store.Register}).Client
 	write := func(seq uint64, conds int, rev int64) (*doozerpb.TxnResponse, error) {
@@ -191,22 +191,6 @@ func TestExpensiveWriteIsAppliedOnce(t *testing.T) {
 	wantCode(t, err, doozerpb.Code_TOO_LARGE)
 	if _, err := write(2, 1, rev); err == nil || n.machine.Rev() != rev {
 		t.Errorf("a write was applied after it was refused: %v", err)
-	}
-}
-
-func TestCrowdedStoreRefusesDeepPaths(t *testing.T) {
-	n := startLevel3(t, quota.Limits{})
-	n.configure(t, store.Config{Size: 64 << 20})
-	n.setMany(t, 2048, "/%d"+strings.Repeat("/a", 129))
-	ctx := testContext(t)
-	_, err := n.client.Set(ctx, &doozerpb.SetRequest{Path: "/a/b/c/d"})
-	wantCode(t, err, doozerpb.Code_TOO_LARGE)
-	deep := &store.Command{Kind: store.Write, Ops: []store.Op{{Path: "/a/b/c/d"}}}
-	if _, e := n.Local().Commit(ctx, access.Permit{}, deep); e.GetCode() != doozerpb.Code_TOO_LARGE {
-		t.Errorf("at another port: %v, want TOO_LARGE", e)
-	}
-	if _, err := n.client.Set(ctx, &doozerpb.SetRequest{Path: "/lock/name/id"}); err != nil {
-		t.Errorf("a file with two new directories: %v", err)
 	}
 }
 
@@ -234,7 +218,7 @@ func limitCalls(t *testing.T) {
 
 // A request counts with the memory that it needs when it is decoded, until it is answered.
 func TestDecodedRequestsCount(t *testing.T) {
-	n := startLevel3(t, quota.Limits{RequestBytes: 1 << 20})
+	n := startRaised(t, quota.Limits{RequestBytes: 1 << 20})
 	ctx := testContext(t)
 	txn := new(doozerpb.TxnRequest)
 	for i := range 5000 { // 50 KB, and 1 MB in memory

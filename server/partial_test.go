@@ -1,7 +1,6 @@
 package server_test
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -119,22 +118,9 @@ func dialRPC(t *testing.T, c *doozertest.Cluster) doozerpb.DoozerClient {
 	return doozerpb.NewDoozerClient(conn)
 }
 
-// TestPartialRefusals checks that level 3 has no partial lists, and that nodes reject
-// contradictory requests.
+// TestPartialRefusals checks that nodes reject contradictory requests.
 func TestPartialRefusals(t *testing.T) {
-	o := doozertest.Options{Configure: func(c *boot.Config) {
-		c.History = 20
-		c.Level = 3
-	}}
-	doozertest.Run(t, o, func(t *testing.T, c *doozertest.Cluster) {
-		db := c.Client()
-		first := writeAtRandom(t, db, rand.New(rand.NewPCG(1, 80)))[0]
-		if _, err := db.Gaps(t.Context(), "/p/**", client.AtRev(first.rev)); !errors.Is(err, client.ErrTooLate) {
-			t.Errorf("gaps: %v", err)
-		}
-		if _, err := db.RevAt(t.Context(), "/p/**", first.time); !errors.Is(err, client.ErrBadRequest) {
-			t.Errorf("rev at a time: %v", err)
-		}
+	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
 		rpc := dialRPC(t, c)
 		for want, req := range map[string]*doozerpb.ListRequest{
 			"needs a glob":     {Dir: "/p", Partial: true},

@@ -128,10 +128,10 @@ func TestDirectoriesCountTowardLimits(t *testing.T) {
 	// A store that the raise has made full can still shrink, and move files.
 	r := newLevel3Rig(t, Config{Size: 10 * minFileSize})
 	r.must(deep, "/a/x=1")
-	want, _ := r.s.Footprint()
+	want := r.s.Size() + r.s.Uncounted("/")
 	r.system(LevelFile, "4")
 	if r.s.Size() != want {
-		t.Errorf("the size after the raise is %d, but Footprint said %d", r.s.Size(), want)
+		t.Errorf("the size after the raise is %d, want %d", r.s.Size(), want)
 	}
 	r.must("-/a/x", "/b/c/x=1")
 	if res, _ := r.write("-/b/c/x", strings.Repeat("/e", 600)+"=1"); !errors.Is(res.Err, ErrTooLarge) {

@@ -36,7 +36,7 @@ func TestCommandCost(t *testing.T) {
 }
 
 func TestWriteDirs(t *testing.T) {
-	validate := func(ops []Op) error { return (&Command{Kind: Write, Ops: ops}).Validate(Options{Level: 3}) }
+	validate := func(ops []Op) error { return (&Command{Kind: Write, Ops: ops}).Validate(Options{}) }
 	most := append(deepOps("", 1023, 256), deepOps("last", 1, 255)...) // and /t
 	if err := validate(most); err != nil {
 		t.Errorf("%d directories: %v", MaxWriteDirs, err)
@@ -101,48 +101,8 @@ func TestNoRoomForDirs(t *testing.T) {
 	}
 }
 
-func TestCrowded(t *testing.T) {
-	r := newLevel3Rig(t, Config{Size: 64 << 20, History: 4})
-	cost := func(kind Kind, ops ...string) *Error {
-		_, err := r.s.Cost(&Command{Kind: kind, Ops: parseOps(ops...)})
-		return err
-	}
-	if err := cost(Write, "/a/b/c/d=1"); err != nil {
-		t.Fatalf("an empty store: %v", err)
-	}
-	deep := deepOps("", 2048, 128)
-	if res, _ := r.apply(Command{Kind: Write, Ops: deep}); res.Err != nil || !r.s.Crowded() {
-		t.Fatalf("after %d directories: %v, crowded %v", r.s.dirs, res.Err, r.s.Crowded())
-	}
-	if err := cost(Write, "/x=1", "/a/b/c/d=1"); err == nil || err.Code != TooLarge || err.Index != 1 {
-		t.Errorf("three new directories: %v, want TooLarge", err)
-	}
-	for _, op := range []string{"/a/b/c=1", "/t/b/c/d=1", deep[0].Path + "=2", "-/a/b/c/d"} {
-		if err := cost(Write, op); err != nil {
-			t.Errorf("%.20s: %v", op, err)
-		}
-	}
-	if err := cost(System, "/ctl/a/b/c/d=1"); err != nil {
-		t.Errorf("a file of the cluster itself: %v", err)
-	}
-
-	for i := range deep {
-		deep[i].Del = true
-	}
-	r.apply(Command{Kind: Write, Ops: deep})
-	if !r.s.Crowded() {
-		t.Error("deleted directories don't count while the history has them")
-	}
-	for range 10 {
-		r.must("/t/busy=1")
-	}
-	if r.s.Crowded() {
-		t.Errorf("the history has dropped the directories, but %d still count", r.s.dirs)
-	}
-}
-
 func TestVisits(t *testing.T) {
-	r := newLevel3Rig(t, Config{})
+	r := &rig{t: t, s: NewAt(4)}
 	const files = MaxVisits / 100
 	var ops []Op
 	for i := range files {
@@ -157,7 +117,7 @@ func TestVisits(t *testing.T) {
 		{"/d/**", 128, 0},
 		{"/missing/k**", 128, 0},
 		{"/d/o**", 128, 128},
-		{"/x**", 128, 128 * r.s.root.dir.countPrefix("")},
+		{"/x**", 128, 0},
 		{"/d/k**", 100, MaxVisits},
 		{"/d/k**", 101, -1},
 	} {

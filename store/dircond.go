@@ -33,7 +33,7 @@ func (c Condition) Files() *Glob {
 // A condition that has already failed is left for Apply to reject, because an earlier
 // attempt of the same write may have succeeded.
 func (s *Store) Prepare(c *Command) *Error {
-	if err := c.checkProposal(s.level); err != nil {
+	if err := c.checkLevel(s.level); err != nil {
 		return err
 	}
 	for i, cond := range c.Conds {

@@ -46,7 +46,7 @@ func TestPrepareKeepsOtherConditions(t *testing.T) {
 func TestInvalidDirConditions(t *testing.T) {
 	validate := func(path string, n int) error {
 		c := Command{Kind: Write, Conds: slices.Repeat([]Condition{{path, DirUnchanged, 1}}, n)}
-		return c.Validate(Options{Level: 3})
+		return c.Validate(Options{})
 	}
 	for _, path := range []string{"d", "/d/", "/d/*", "/*/d/**", "d**", "/" + strings.Repeat("d", MaxGlob) + "**"} {
 		if err := validate(path, 1); !errors.Is(err, ErrBadPath) {

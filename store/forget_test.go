@@ -54,14 +54,8 @@ func TestForget(t *testing.T) {
 
 func TestForgetIsRefused(t *testing.T) {
 	forget := func(path string) *Command { return &Command{Kind: System, Ops: parseOps(ForgetFile + "=" + path)} }
-	if err := forget("app").Validate(Options{Level: 4}); !errors.Is(err, ErrBadRequest) {
+	if err := forget("app").Validate(Options{}); !errors.Is(err, ErrBadRequest) {
 		t.Errorf("a path without a slash: %v", err)
-	}
-	if err := forget("/app").Validate(Options{Level: 3}); err == nil || !strings.Contains(err.Error(), "cluster level 4") {
-		t.Errorf("Validate at level 3: %v, want the remedy", err)
-	}
-	if c := forget("/app"); !c.NeedsPrepare() || NewAt(3).Prepare(c) == nil || NewAt(4).Prepare(c) != nil {
-		t.Error("Prepare must refuse to forget at level 3, and only there")
 	}
 }
 

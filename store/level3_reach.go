@@ -1,7 +1,5 @@
 package store
 
-import "cmp"
-
 // This file has the reach of the history below level 4.
 
 // oldBaseOf is baseOf below level 4.
@@ -33,19 +31,4 @@ func (s *Store) oldBasesOf(g *Glob) (lowest int64, highest horizon) {
 		}
 	}
 	return lowest, highest
-}
-
-// largestSections returns the names of up to n sections with most revs.
-func (s *Store) largestSections(n int) (names []string) {
-	larger := func(a, b *section) int {
-		return cmp.Or(cmp.Compare(b.size[byRevs], a.size[byRevs]), cmp.Compare(a.name, b.name))
-	}
-	var largest []*section
-	for _, sec := range s.sections.largest[byRevs].list {
-		largest = insertTop(largest, sec, n, larger)
-	}
-	for _, sec := range largest {
-		names = append(names, sec.name)
-	}
-	return names
 }

@@ -36,17 +36,10 @@ type Reach struct {
 // Reach returns the reach of the files that g can match. A nil g matches all.
 func (s *Store) Reach(g *Glob) Reach { return s.reachOf(s.horizonOfGlob(g)) }
 
-// Reaches returns the reach of up to n top-level directories, ordered by path. At level 4, these
-// are the ones with the shortest reach. At level 3, they have most revs in the older half of the
-// history. Lower levels have none.
+// Reaches returns the reach of the up to n top-level directories with the shortest one, ordered by
+// path.
 func (s *Store) Reaches(n int) (list []Reach) {
-	var dirs []string
-	switch {
-	case s.level == 3:
-		dirs = s.largestSections(n)
-	case s.level >= 4:
-		dirs = s.shortestDirs(n)
-	}
+	dirs := s.shortestDirs(n)
 	slices.Sort(dirs)
 	for _, dir := range dirs {
 		r := s.reachOf(s.horizonOf(dir))

@@ -6,9 +6,6 @@ import (
 )
 
 func TestRevAt(t *testing.T) {
-	if _, err := NewAt(3).RevAt(0); err == nil || err.Code != BadRequest {
-		t.Errorf("at level 3: %v, want BadRequest", err)
-	}
 	r := &rig{t: t, s: NewAt(4)}
 	for _, op := range []string{"/a=1", "/b=1", "/b=2", "/b=3", "/a=2"} { // rev i at second i
 		r.must(op)

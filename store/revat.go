@@ -4,11 +4,8 @@ package store
 // this rev is then as it was at that time. The time is in nanoseconds since 1970.
 //
 // The log can't give this answer, because it omits the transactions that have lost a part. The
-// error is TooLate if nothing is known at that time, and BadRequest below level 4.
+// error is TooLate if nothing is known at that time.
 func (s *Store) RevAt(time int64) (int64, *Error) {
-	if s.level < 4 {
-		return 0, needsLevel("a partial read at a time needs", 4)
-	}
 	floor := s.afterThinning(s.floor())
 	if rev := lastRevUpTo(s.history.since(floor.rev), time); rev > 0 {
 		return rev, nil

@@ -177,8 +177,7 @@ func logReach(t *testing.T, s *Store, dir string) {
 		}
 		text += name + ": " + revs + ", "
 	}
-	_, bytes := s.Footprint()
-	t.Log(text + SizeText(bytes))
+	t.Log(text + SizeText(s.pastBytes()))
 }
 
 // checkUndo reads the one file of glob at rev, counts its later changes, and reverts it.

@@ -208,7 +208,7 @@ func (s *Store) apply(author string, t client.Txn) (int64, error) {
 	for _, op := range t.Do {
 		c.Ops = append(c.Ops, store.Op{Path: op.Path, Value: op.Value, Del: op.Del})
 	}
-	if err := c.Validate(store.Options{Level: store.NewestLevel}); err != nil {
+	if err := c.Validate(store.Options{}); err != nil {
 		return 0, err
 	}
 	s.mu.Lock()

@@ -66,9 +66,9 @@ export interface StoredFile {
   readonly path: string
   /** Rev of the file's last change. */
   readonly rev: number
-  /** Rev of the file's creation. 0 in a cluster below level 3. */
+  /** Rev of the file's creation. */
   readonly created: number
-  /** Number of writes since the creation, from 1. 0 in a cluster below level 3. */
+  /** Number of writes since the creation, from 1. */
   readonly version: number
   readonly value: Uint8Array
   /** The value as a string. Throws a `TypeError` if it is not UTF-8. */

@@ -21,18 +21,21 @@ import (
 	"github.com/doozer-store/doozer/server/boot"
 )
 
-// manyFiles is a number of files that takes three transactions below level 3.
-const manyFiles = 260
+// manyFiles take several transactions if these are limited to smallTxn bytes.
+const (
+	manyFiles = 260
+	smallTxn  = 3500
+)
 
 // TestNeverHalfway runs the verbs that can take several transactions. With an obstacle
 // for their last change, they must change nothing, and --dry-run must find it too.
 // After an interrupt, they must say what they have done.
 func TestNeverHalfway(t *testing.T) {
-	t.Run("level 2", func(t *testing.T) { testNeverHalfway(t, 2) })
-	t.Run("level 4", func(t *testing.T) { testNeverHalfway(t, 4) })
+	t.Run("in batches", func(t *testing.T) { testNeverHalfway(t, true) })
+	t.Run("at once", func(t *testing.T) { testNeverHalfway(t, false) })
 }
 
-func testNeverHalfway(t *testing.T, level int) {
+func testNeverHalfway(t *testing.T, batches bool) {
 	// The last file of each directory is z/last. prepare is a command line, or names a
 	// case in the switch below.
 	type obstacle struct{ prepare, flags, stderr string }
@@ -77,11 +80,11 @@ func testNeverHalfway(t *testing.T, level int) {
 		t.Run(verb, func(t *testing.T) {
 			need.Tier(t, need.All) // it is slow; the check above runs in every tier
 			maxValue := 0
-			configure := func(c *boot.Config) {
-				c.MaxValue = maxValue
-				c.Level = level
-			}
+			configure := func(c *boot.Config) { c.MaxValue = maxValue }
 			withKeys(t, configure, func(t *testing.T, n *clitest.Node) {
+				if batches {
+					n.LimitTxn(smallTxn)
+				}
 				line := prepareMany(t, n, rows[verb].line)
 				restart := func(limit int) {
 					maxValue = limit
@@ -112,7 +115,7 @@ func testNeverHalfway(t *testing.T, level int) {
 					}
 					undo()
 				}
-				if level == 2 { // from level 3 on, these files take one transaction
+				if batches {
 					interrupt(t, n, line)
 				}
 				clitest.Step{Line: "-a writer.key set /still/works x"}.On(t, n)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -11,36 +10,28 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/server/access"
-	"github.com/doozer-store/doozer/server/boot"
 )
 
-// TestLogNamesTheEtcdCaller puts a key twice. At level 2, the store has the node as the
-// author, and the version in the message.
 func TestLogNamesTheEtcdCaller(t *testing.T) {
-	for _, level := range []int{2, 4} {
-		o := doozertest.Options{Keys: true, Etcd: true, Configure: func(cfg *boot.Config) { cfg.Level = level }}
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			program.OnCluster(t, o, func(t *testing.T, n *clitest.Node) {
-				s := scene{t, n}
-				n.Addr = n.Cluster.URI()
-				clitest.Step{Line: "set /ctl/access/ann", Stdin: "write /etcd/**\ntoken " + access.HashToken("ann's")}.On(t, n)
-				for range 2 {
-					url := "http://" + n.Cluster.Leader().EtcdAddr() + "/v3/kv/put"
-					req, err := http.NewRequest("POST", url, strings.NewReader(`{"key":"L2E="}`)) // the key /a
-					s.must(err)
-					req.Header.Set("Authorization", "ann's")
-					res, err := n.Cluster.HTTPClient().Do(req)
-					s.must(err)
-					s.must(res.Body.Close())
-					if res.StatusCode != http.StatusOK {
-						t.Fatalf("put: %s, want 200", res.Status)
-					}
-				}
-				clitest.Step{Line: "log /etcd/a=", Stdout: `( *\d+  \S+  ann  set  /etcd/a=  0\n){2}`}.On(t, n)
-				clitest.Step{Line: "stat /etcd/a=", Stdout: `.*author: +ann\nmessage: +-\n.*`}.On(t, n)
-			})
-		})
-	}
+	program.OnCluster(t, doozertest.Options{Keys: true, Etcd: true}, func(t *testing.T, n *clitest.Node) {
+		s := scene{t, n}
+		n.Addr = n.Cluster.URI()
+		clitest.Step{Line: "set /ctl/access/ann", Stdin: "write /etcd/**\ntoken " + access.HashToken("ann's")}.On(t, n)
+		for range 2 {
+			url := "http://" + n.Cluster.Leader().EtcdAddr() + "/v3/kv/put"
+			req, err := http.NewRequest("POST", url, strings.NewReader(`{"key":"L2E="}`)) // the key /a
+			s.must(err)
+			req.Header.Set("Authorization", "ann's")
+			res, err := n.Cluster.HTTPClient().Do(req)
+			s.must(err)
+			s.must(res.Body.Close())
+			if res.StatusCode != http.StatusOK {
+				t.Fatalf("put: %s, want 200", res.Status)
+			}
+		}
+		clitest.Step{Line: "log /etcd/a=", Stdout: `( *\d+  \S+  ann  set  /etcd/a=  0\n){2}`}.On(t, n)
+		clitest.Step{Line: "stat /etcd/a=", Stdout: `.*author: +ann\nmessage: +-\n.*`}.On(t, n)
+	})
 }
 
 func TestTemplateThatMissesEtcdKeys(t *testing.T) {

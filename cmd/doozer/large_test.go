@@ -10,7 +10,6 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/server/boot"
 )
 
 // dumpOf returns a dump of count files in dir.
@@ -46,13 +45,16 @@ func wantChanges(t *testing.T, n *clitest.Node, step clitest.Step, changes, revs
 	}
 }
 
-// TestLargeChanges checks that each verb is one rev from level 3 on, and uses batches below.
+// TestLargeChanges checks that each verb is one rev, or uses batches if the node needs them.
 func TestLargeChanges(t *testing.T) {
-	for _, level := range []int{2, 4} {
-		withKeys(t, func(c *boot.Config) { c.Level = level }, func(t *testing.T, n *clitest.Node) {
+	for _, batches := range []bool{false, true} {
+		withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+			if batches {
+				n.LimitTxn(smallTxn)
+			}
 			run := func(step clitest.Step, changes, revs int) {
 				t.Helper()
-				if level >= 3 {
+				if !batches {
 					revs = 1
 				} else if step.Stderr == "" {
 					step.Stderr = undoOfAll
@@ -61,13 +63,13 @@ func TestLargeChanges(t *testing.T) {
 			}
 			small := n.Write(t, "/small/file", "x")
 			run(clitest.Step{Line: "del -r /small", Stderr: fmt.Sprintf(".*deleted 1 file; .* undo %d\n", small+1)}, 1, 1)
-			run(clitest.Step{Line: "load -", Stdin: dumpOf("/d/a", manyFiles, "x")}, manyFiles, 3)
-			run(clitest.Step{Line: "cp -r /d/a /d/b"}, manyFiles, 3)
+			run(clitest.Step{Line: "load -", Stdin: dumpOf("/d/a", manyFiles, "x")}, manyFiles, 22)
+			run(clitest.Step{Line: "cp -r /d/a /d/b"}, manyFiles, 22)
 			good := currentRev(t, n.DB)
-			run(clitest.Step{Line: "mv /d/b /d/c"}, 2*manyFiles, 5)
+			run(clitest.Step{Line: "mv /d/b /d/c"}, 2*manyFiles, 44)
 			deleted := fmt.Sprintf(".*deleted %d files; .* undo %d(-\\d+)?\n", 2*manyFiles, currentRev(t, n.DB)+1)
-			run(clitest.Step{Line: "del -r /d", Stderr: deleted}, 2*manyFiles, 5)
-			run(clitest.Step{Line: fmt.Sprint("revert '/d/**' --to ", good), Stderr: ".*"}, 2*manyFiles, 5)
+			run(clitest.Step{Line: "del -r /d", Stderr: deleted}, 2*manyFiles, 44)
+			run(clitest.Step{Line: fmt.Sprint("revert '/d/**' --to ", good), Stderr: ".*"}, 2*manyFiles, 44)
 			clitest.Step{Line: fmt.Sprint("diff /d --rev ", good)}.On(t, n)
 
 			// This client may not put a condition on /d.
@@ -76,9 +78,9 @@ func TestLargeChanges(t *testing.T) {
 			clitest.Step{Line: "dump --dir files /d/a"}.On(t, n)
 			clitest.Step{Line: "apply files /d/e --dry-run -a reader.key", Status: 1, Stdout: "added .*", Stderr: ".*would change.*denied.*"}.On(t, n)
 			clitest.Step{Line: "access rm reader"}.On(t, n)
-			run(clitest.Step{Line: "apply files /d/e --yes", Stderr: ".*"}, manyFiles, 3)
-			run(clitest.Step{Line: "del -r /d/e", Stderr: ".*deleted.*"}, manyFiles, 3)
-			run(clitest.Step{Line: "del -r /d -a most.key", Stderr: ".*deleted.*"}, manyFiles, 3)
+			run(clitest.Step{Line: "apply files /d/e --yes", Stderr: ".*"}, manyFiles, 24)
+			run(clitest.Step{Line: "del -r /d/e", Stderr: ".*deleted.*"}, manyFiles, 22)
+			run(clitest.Step{Line: "del -r /d -a most.key", Stderr: ".*deleted.*"}, manyFiles, 22)
 
 			for i := range manyFiles {
 				saveAs(t, fmt.Sprint("rules/team", i), "read /team/**\n")
@@ -86,11 +88,7 @@ func TestLargeChanges(t *testing.T) {
 			run(clitest.Step{Line: "access apply rules --yes", Stderr: ".*"}, manyFiles+1, 3)
 
 			followed := `{"follow":"/m/**","cluster":"aa","epoch":1}{"complete":7}` + dumpOf("/m", manyFiles, "x") + `{"complete":8}`
-			run(clitest.Step{Line: "load -", Stdin: followed, Status: 2, Stderr: ".*dump has stopped.*"}, manyFiles, 3)
-
-			if level == 2 {
-				clitest.Step{Line: "txn", Stdin: "if /d dir-rev 1", Status: 2, Stderr: ".*doozer cluster level 3.*"}.On(t, n)
-			}
+			run(clitest.Step{Line: "load -", Stdin: followed, Status: 2, Stderr: ".*dump has stopped.*"}, manyFiles, 24)
 		})
 	}
 }

@@ -45,7 +45,8 @@ func TestPrintedUndo(t *testing.T) {
 	for i := range seeds {
 		seed := need.Seed() + i
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			withKeys(t, atLevel2, func(t *testing.T, n *clitest.Node) { // there, 129 files need two transactions
+			withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+				n.LimitTxn(smallTxn)
 				w := &printedWorld{T: t, node: n, random: rand.New(rand.NewPCG(seed, 0)), theirs: snapshot{}}
 				if seed%2 > 0 {
 					stderrOf(t, n, "access add me --out me.key --write /1 --write /2 --write '/app/**' --write '/new/**' --write '/flag/*' --write '/ring/*'")

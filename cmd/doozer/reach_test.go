@@ -9,10 +9,10 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 )
 
-// TestReach checks that verbs reach as far back as their own files, while another directory
-// overflows the history. At level 3, it takes the files of its directory with it.
+// TestReach checks that verbs reach as far back as their own files, while another file
+// overflows the history.
 func TestReach(t *testing.T) {
-	withKeys(t, smallHistory(3), func(t *testing.T, n *clitest.Node) {
+	withKeys(t, smallHistory, func(t *testing.T, n *clitest.Node) {
 		clitest.Step{Line: "access add busy --read '/busy/**' --out busy.key"}.On(t, n)
 		n.Write(t, "/app/limit", "10")
 		n.Write(t, "/busy/setting", "old")
@@ -20,7 +20,7 @@ func TestReach(t *testing.T) {
 		n.Write(t, "/app/limit", "1000")
 		n.Write(t, "/young/file", "x")
 		for range 300 {
-			n.Write(t, "/busy/count", "1")
+			n.Write(t, "/busy/setting", "old")
 		}
 		time.Sleep(10 * time.Second)
 		n.Write(t, "/busy/setting", "new")
@@ -43,7 +43,7 @@ func TestReach(t *testing.T) {
 			{Line: "get /busy/setting --rev 15s", Status: 2, Stderr: ".*the history starts at " + since + ".*"},
 			{Line: "wait /busy/setting --from 5s", Stdout: `/busy/setting \d+ set 3\nnew\n`},
 			{Line: "wait /busy/setting --from 15s", Status: 2, Stderr: ".*older than the history.*"},
-			{Line: "revert '/**' --to 15s", Status: 2, Stderr: ".*the history starts at " + since + ".*"},
+			{Line: "revert '/**' --to 15s", Status: 2, Stderr: ".*/busy/setting goes back only to " + since + ".*"},
 		} {
 			step.On(t, n)
 		}

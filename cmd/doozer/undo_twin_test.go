@@ -42,7 +42,7 @@ func TestUndoAgainstTwin(t *testing.T) {
 	for i := range seeds {
 		seed := need.Seed() + i
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			withKeys(t, smallHistory([]int{4, 3, 2, 4}[(seed+3)%4]), func(t *testing.T, n *clitest.Node) {
+			withKeys(t, smallHistory, func(t *testing.T, n *clitest.Node) {
 				stderrOf(t, n, "access add app --write '/app/**' --out app.key")
 				w := &undoTwin{t, rand.New(rand.NewPCG(seed, 0)), n, snapshot{}, map[int64]twinRev{}}
 				w.run(false, "", "set /db/a 1")

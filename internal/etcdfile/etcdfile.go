@@ -6,7 +6,6 @@
 //	/etcd/%/foo=                 the key foo, which has no leading slash
 //	/etcd-state/lease/ID         a lease: its TTL in seconds and its owner
 //	/etcd-state/leased/ID/HASH   a key of that lease
-//	/etcd-state/lock             below level 3, exists during a transaction on a range
 //	/etcd-state/compacted        the revision of the last compaction
 //
 // # Paths
@@ -22,8 +21,8 @@
 // any other message, or none, has no lease. A transaction has one message for all files. If
 // its keys differ, each entry begins with a prefix of its key's hash: "etcd #4e l5f by ann".
 //
-// Below level 3, every key has an entry, which also has its version and creation revision:
-// "etcd v3 c17 l5f by patroni". Version 1 has no c, because the rev of a write is unknown
+// In data from below level 3, every key has an entry, which also has its version and creation
+// revision: "etcd v3 c17 l5f by patroni". Version 1 has no c, because the rev of a write is unknown
 // before its commit. A file without an entry counts as a new key there.
 package etcdfile
 
@@ -41,7 +40,6 @@ const (
 	StateDir  = "/etcd-state/"
 	LeaseDir  = StateDir + "lease/"
 	LeasedDir = StateDir + "leased/"
-	Lock      = StateDir + "lock"
 	Compacted = StateDir + "compacted"
 )
 

@@ -79,7 +79,7 @@ func TestKindOf(t *testing.T) {
 		livestate.EtcdLeases: {
 			etcdfile.Lease(-1):                 "10 ann",
 			etcdfile.LeasedKey(7, []byte("a")): "a",
-			etcdfile.Lock:                      "",
+			etcdfile.StateDir + "lock":         "",
 			etcdfile.Compacted:                 "12",
 		},
 	} {

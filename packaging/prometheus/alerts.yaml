@@ -96,16 +96,10 @@ groups:
       # is not written.
       - alert: DoozerWarning
         # The other kinds have their own alerts.
-        expr: doozer_warning{kind!~"access|certificate|clients|clock|commit|disk|level|repair|size|stale|sync"} > 0
+        expr: doozer_warning{kind!~"access|certificate|clients|clock|commit|disk|repair|size|stale|sync"} > 0
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has a warning of the kind {{ $labels.kind }}: see 'doozer status'"}
-      # All nodes are upgraded, but the level of the cluster was not raised.
-      - alert: DoozerOldLevel
-        expr: max by (job) (doozer_warning{kind="level"}) > 0
-        for: 1d
-        labels: {severity: info}
-        annotations: {summary: "All nodes of a cluster are upgraded, but its level was not raised: see 'doozer status'"}
       # The archiver is down, or can't record changes. It must be in a job named doozer-archive.
       - alert: DoozerArchiveBehind
         expr: doozer_archive_lag_seconds > 60 or up{job="doozer-archive"} == 0

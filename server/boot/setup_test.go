@@ -79,7 +79,7 @@ func TestFirstWrite(t *testing.T) {
 }
 
 // TestMemberFailsAfterFounding covers a first member that takes part in the founding
-// but never publishes its files. The majority serves without it, at level 1, and
+// but never publishes its files. The majority serves without it, and
 // does not wait again after a restart.
 func TestMemberFailsAfterFounding(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
@@ -98,22 +98,17 @@ func TestMemberFailsAfterFounding(t *testing.T) {
 		if err := c.trySet("a", "/x", "1"); err != nil {
 			t.Fatal(err)
 		}
-		if a.clusterID() == nil || a.level() != 1 {
+		if a.clusterID() == nil || a.level() != membership.NewestLevel {
 			t.Errorf("without c: id %x, level %d", a.clusterID(), a.level())
 		}
 		c.ready()
 		c.stop("b")
 		c.start("b")
 		if !c.nodes["b"].waiting.open.Load() {
-			t.Error("calls wait at a restarted node of level 1")
+			t.Error("calls wait at a restarted node")
 		}
 		c.start("c")
-		poll.Retry(t, "the level rises when c is back", func() error {
-			if level := a.level(); level != membership.NewestLevel {
-				return fmt.Errorf("level %d", level)
-			}
-			return nil
-		})
+		c.ready()
 	})
 }
 

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -11,19 +12,18 @@ import (
 // TestLevelRises checks that the level can be raised only if all nodes support it.
 func TestLevelRises(t *testing.T) {
 	for _, row := range []struct {
-		name     string
-		now      string
-		speak    []string // levels of nodes 1, 2, ...; "" if the file is missing
-		wish     int
-		want     string // part of the rejection; "" for none
-		reminder string
+		name  string
+		now   string
+		speak []string // levels of nodes 1, 2, ...; "" if the file is missing
+		wish  int
+		want  string // part of the rejection; "" for none
 	}{
-		{"all speak it", "", []string{"2", "2", "3"}, 2, "", "doozer cluster level 2"},
-		{"one does not", "", []string{"2", "2", "1"}, 2, "node n3 speaks up to level 1", ""},
-		{"one is of the first version", "", []string{"2", "", "2"}, 2, "node n2 speaks up to level 1", ""},
-		{"it is so", "2", []string{"2", "2", "2"}, 2, "", ""},
-		{"back", "2", []string{"2", "2", "2"}, 1, "can't be lowered", ""},
-		{"the first", "", []string{"1", "", "1"}, 1, "", ""},
+		{"all speak it", "", []string{"2", "2", "3"}, 2, ""},
+		{"one does not", "", []string{"2", "2", "1"}, 2, "node n3 speaks up to level 1"},
+		{"one is of the first version", "", []string{"2", "", "2"}, 2, "node n2 speaks up to level 1"},
+		{"it is so", "2", []string{"2", "2", "2"}, 2, ""},
+		{"back", "2", []string{"2", "2", "2"}, 1, "can't be lowered"},
+		{"the first", "", []string{"1", "", "1"}, 1, ""},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			st := store.New()
@@ -46,9 +46,6 @@ func TestLevelRises(t *testing.T) {
 			err := w.Raise(st, row.wish)
 			if row.want == "" != (err == nil) || !strings.Contains(fmt.Sprint(err), row.want) {
 				t.Errorf("rejected with %v, want %q", err, row.want)
-			}
-			if got := LevelReminder(st); row.reminder == "" != (got == "") || !strings.Contains(got, row.reminder) {
-				t.Errorf("reminder %q, want %q", got, row.reminder)
 			}
 			if err != nil {
 				return
@@ -79,45 +76,61 @@ func TestRaiseAfterOldRestore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	register := &store.Command{Kind: store.System, Ops: []store.Op{
-		{Path: Path(1, "name"), Value: []byte("a")},
-		{Path: Path(1, SpeaksField), Value: []byte("3")},
-	}}
-	if r, _ := st.Apply(1, 2, register.Append(nil)); r.Err != nil || Level(st) != 3 || st.Level() != 2 {
-		t.Fatalf("Apply: %v, Level = %d, the store has %d, want success, 3 and 2", r.Err, Level(st), st.Level())
+	if Level(st) != 3 || st.Level() != 2 {
+		t.Fatalf("Level = %d, the store has %d, want 3 and 2", Level(st), st.Level())
 	}
-	raise := func() *store.Command {
-		w := NewWishes(Nodes(st), nil, nil)
-		if err := w.Raise(st, 3); err != nil {
-			t.Fatal(err)
-		}
-		return w.Command(st)
+	if r, _ := st.Apply(1, 2, RaiseToServed(st).Append(nil)); r.Err != nil || st.Level() != 4 {
+		t.Fatalf("the raise: %v, level %d, want success and 4", r.Err, st.Level())
 	}
-	if got := LevelReminder(st); !strings.Contains(got, "doozer cluster level 3") {
-		t.Errorf("reminder %q, want one for level 3", got)
-	}
-	if r, _ := st.Apply(2, 3, raise().Append(nil)); r.Err != nil || st.Level() != 3 {
-		t.Fatalf("the raise: %v, level %d, want success and 3", r.Err, st.Level())
-	}
-	if ops, reminder := raise().Ops, LevelReminder(st); len(ops) > 0 || reminder != "" {
-		t.Errorf("a second raise writes %v, and the reminder is %q, want neither", ops, reminder)
+	if ops := RaiseToServed(st).Ops; len(ops) > 0 {
+		t.Errorf("a second raise writes %v", ops)
 	}
 }
 
-// A new cluster raises its level by itself, so only an upgrade calls for a reminder.
-func TestNewClusterNeedsNoReminder(t *testing.T) {
-	st := store.New()
-	speaks := store.Op{Path: Path(1, SpeaksField), Value: []byte("2")}
-	for i, cmd := range []*store.Command{
-		{Kind: store.Configure, Config: &store.Config{Epoch: 1}},
-		{Kind: store.System, Ops: []store.Op{{Path: Path(1, "name"), Value: []byte("a")}, speaks}},
-		{Kind: store.System, Ops: []store.Op{speaks}}, // as after an upgrade
+// TestRaiseLeavesRoom raises stores whose 100 files have several directories each.
+func TestRaiseLeavesRoom(t *testing.T) {
+	const files = 100 << 10
+	for _, row := range []struct {
+		name    string
+		size    int64 // the default limit
+		limits  string
+		changed string // pattern of the limits after the raise
+		full    bool   // before and after it
+	}{
+		{"ample", 10 * files, "/d 1MiB", `/d 1MiB`, false},
+		{"default limit", files + 8<<10, "", `/ \d+\w*\n`, false},
+		{"own limit", 10 * files, "/ 108KiB", `# / 108KiB\n/ \d+\w*\n`, false},
+		{"directory", 10 * files, "# ann\n/d 104KiB\n/e 1KiB\n", `# ann\n# /d 104KiB\n/e 1KiB\n/d \d+\w*\n`, false},
+		{"full directory", 10 * files, "/d 100KiB", `# /d 100KiB\n/d \d+\w*\n`, true},
 	} {
-		if r, _ := st.Apply(uint64(i+1), 1, cmd.Append(nil)); r.Err != nil {
-			t.Fatal(r.Err)
-		}
-		if got, upgraded := LevelReminder(st), i == 2; (got != "") != upgraded {
-			t.Errorf("after command %d: reminder %q", i, got)
+		for _, level := range []int{2, 3} {
+			t.Run(fmt.Sprint(row.name, " at level ", level), func(t *testing.T) {
+				st := store.NewAt(level)
+				apply := func(c *store.Command) *store.Error {
+					r, _ := st.Apply(st.Index()+1, 1, c.Append(nil))
+					return r.Err
+				}
+				set := func(kind store.Kind, path, value string) *store.Error {
+					return apply(&store.Command{Kind: kind, Ops: []store.Op{{Path: path, Value: []byte(value)}}})
+				}
+				apply(&store.Command{Kind: store.Configure, Config: &store.Config{Size: row.size}})
+				set(store.System, store.LimitsFile, row.limits)
+				for i := range 100 {
+					if err := set(store.Write, fmt.Sprintf("/d/%d/a/b/c", i), ""); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if err := apply(RaiseToServed(st)); err != nil || st.Level() != 4 {
+					t.Fatalf("the raise: %v, level %d", err, st.Level())
+				}
+				if err := set(store.Write, "/d/new", ""); (err != nil) != row.full {
+					t.Errorf("a write after the raise: %v", err)
+				}
+				e, _ := st.Get(store.LimitsFile, 0)
+				if !regexp.MustCompile("^" + row.changed + "$").Match(e.Value()) {
+					t.Errorf("the limits are %q, want %q", e.Value(), row.changed)
+				}
+			})
 		}
 	}
 }

@@ -22,7 +22,7 @@ type file struct {
 	hash            uint64 // only for a directory at the current rev
 	hasValue        bool
 	value           []byte
-	// These exist only for a file, and from level 3 on.
+	// These exist only for a file.
 	created, version int64
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 	"github.com/doozer-store/doozer/server/access"
-	"github.com/doozer-store/doozer/server/boot"
 )
 
 // shop has a value of each kind, by its name below /shop.
@@ -130,15 +129,12 @@ func (w *world) export() {
 	}
 }
 
-// deleteDirectory deletes directories with a condition on the directory, and in the two cases
+// deleteDirectory deletes directories with a condition on the directory, and in the case
 // in which a node refuses that condition.
 func (w *world) deleteDirectory() {
 	w.deleteTest()
 	w.deleteLock()
 	w.restoreOtherKind()
-
-	old := doozertest.Start(w.t, doozertest.Options{Configure: func(cfg *boot.Config) { cfg.Level = 2 }})
-	newWorld(w.browser, old).deleteTest()
 
 	w = newWorld(w.browser, doozertest.Start(w.t, doozertest.Options{Keys: true}))
 	w.set("/ctl/access/ann", "write /**\nexcept /test/hidden\ntoken "+access.HashToken("ann")+"\n")

@@ -12,23 +12,17 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/etcdfile"
-	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/access"
-	"github.com/doozer-store/doozer/server/boot"
 )
 
-// etcdKeys checks that people see keys and callers, for changes of both levels.
+// etcdKeys checks that people see keys and callers.
 func (w *world) etcdKeys() {
-	c := doozertest.Start(w.t, doozertest.Options{Keys: true, Etcd: true, Configure: func(cfg *boot.Config) { cfg.Level = 2 }})
+	c := doozertest.Start(w.t, doozertest.Options{Keys: true, Etcd: true})
 	w = newWorld(w.browser, c)
 	w.set("/ctl/access/ann", "write /etcd/**\ntoken "+access.HashToken("ann")+"\n")
 	w.set("/ctl/access/bob", "admin\ntoken "+access.HashToken("bob")+"\n")
 	w.putAsAnn(c, "/app/limit", "10")
 	w.putAsAnn(c, "/app/limit", "20")
-	poll.Retry(w.t, "the level is raised", func() error {
-		_, err := w.db.WishMembers(w.t.Context(), client.MembersWish{Level: 3})
-		return err
-	})
 	for _, key := range []string{"/配置/限制", "vault/Über", "/<img src=x>\n\xff\u202e", "/" + strings.Repeat("长", 26) + "折叠"} {
 		w.putAsAnn(c, key, "1")
 	}

@@ -51,18 +51,14 @@ func clientWithRule(t *testing.T, c *doozertest.Cluster, rights string) *client.
 func TestVerifyArchiveWithHiddenFiles(t *testing.T) {
 	const history = 20
 	for _, tt := range []struct {
-		name  string
-		level int
-		busy  string
+		name string
+		busy string
 	}{
-		{"visible history", 4, "/app/n"},
-		{"hidden history", 4, "/secret/n"},
-		{"hidden history at level 3", 3, "/secret/n"},
-		{"hidden history at level 2", 2, "/secret/n"},
+		{"visible history", "/app/n"},
+		{"hidden history", "/secret/n"},
 	} {
 		options := doozertest.Options{Keys: true, Configure: func(c *boot.Config) {
 			c.History = history
-			c.Level = tt.level
 		}}
 		t.Run(tt.name, func(t *testing.T) {
 			doozertest.Run(t, options, func(t *testing.T, c *doozertest.Cluster) {

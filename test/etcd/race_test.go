@@ -10,10 +10,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
-	"github.com/doozer-store/doozer/server/boot"
 )
 
 // race is one round of TestRaces. Its keys have a prefix and a lease of their own.
@@ -24,7 +22,7 @@ type race struct {
 }
 
 // Some requests depend on a range or a lease having no new key. Puts at all ports race against
-// them: at level 2, while the level is raised, and at level 4.
+// them.
 func TestRaces(t *testing.T) {
 	rounds := 20
 	if need.AtLeast(need.Long) {
@@ -36,9 +34,7 @@ func TestRaces(t *testing.T) {
 		"revocation":    race.revoke,
 	} {
 		t.Run(name, func(t *testing.T) {
-			o := threeNodes
-			o.Configure = func(cfg *boot.Config) { cfg.Level = 2 }
-			doozertest.Run(t, o, func(t *testing.T, c *doozertest.Cluster) {
+			doozertest.Run(t, threeNodes, func(t *testing.T, c *doozertest.Cluster) {
 				var clients []*clientv3.Client
 				for _, n := range c.Nodes() {
 					clients = append(clients, connect(t, c, n))
@@ -51,13 +47,6 @@ func TestRaces(t *testing.T) {
 					r := race{ctx, fmt.Sprintf("/%d/", n), lease.ID}
 					check(t, r.put(cli, "first"))
 					var g errgroup.Group
-					if n == rounds/2 {
-						db := c.Client()
-						g.Go(func() error {
-							_, err := db.WishMembers(ctx, client.MembersWish{Level: 4})
-							return err
-						})
-					}
 					g.Go(func() error { return request(r, cli) })
 					for i, cli := range clients {
 						g.Go(func() error { return errors.Join(r.put(cli, fmt.Sprint("a", i)), r.put(cli, fmt.Sprint("b", i))) })

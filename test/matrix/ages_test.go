@@ -29,24 +29,19 @@ const history = 1000
 type age struct {
 	name  string
 	aged  bool
-	level int
 	roles []string
 }
 
 var ages = []age{
-	{"new", false, 4, []string{"follower", "leader"}},
-	{"aged", true, 4, []string{"standby", "follower", "leader"}},
-	{"aged at level 3", true, 3, []string{"standby", "follower", "leader"}},
-	{"new at level 2", false, 2, []string{"follower", "leader"}},
-	{"aged at level 2", true, 2, []string{"standby", "follower", "leader"}},
+	{"new", false, []string{"follower", "leader"}},
+	{"aged", true, []string{"standby", "follower", "leader"}},
 }
 
 // run calls f with a cluster of the given age.
 func run(t *testing.T, a age, f func(*world)) {
-	w := &world{aged: a.aged, level: a.level, logs: logs{}}
+	w := &world{aged: a.aged, logs: logs{}}
 	configure := func(c *boot.Config) {
 		c.History, c.SwapAfter = history, time.Hour // a standby stays one
-		c.Level = a.level
 		w.logs.attach(c)
 		if w.restored && c.Name != "a" {
 			c.Cluster = ""

@@ -11,7 +11,6 @@
 //	nodes      a standby, a follower, the leader; all at once, if they are only slow
 //	clusters   a new one; an aged, secured one, with standbys, a full history and a full
 //	           store, which was restored once and whose programs renew their key
-//	levels     4; in fewer tests also 2 and 3
 //
 // TestCommands checks availability with one, three and five voters. Up to three nodes fail at
 // once, and an operator then changes the members. Most of its cases are in tier 3.

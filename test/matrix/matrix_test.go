@@ -27,10 +27,7 @@ func TestMatrix(t *testing.T) {
 	for _, age := range ages {
 		for i, f := range cleanFaults {
 			t.Run(age.name+"/"+f.name, func(t *testing.T) {
-				if age.level < 4 && i > 0 {
-					need.Tier(t, need.Long)
-				}
-				if age.aged && (age.level < 4 || i > 0) {
+				if age.aged && i > 0 {
 					need.Slow(t)
 				}
 				testRow(t, age, f)
@@ -38,7 +35,7 @@ func TestMatrix(t *testing.T) {
 		}
 		for _, f := range slices.Concat(partialFaults, logFaults) {
 			t.Run(age.name+"/"+f.name, func(t *testing.T) {
-				if age.aged || age.level < 4 {
+				if age.aged {
 					need.Tier(t, need.Long)
 				}
 				testRow(t, age, f)
@@ -118,8 +115,7 @@ type world struct {
 	logs logs
 	aged bool
 	// key is the key file of the programs, or "" in a cluster without keys.
-	key   string
-	level int
+	key string
 	// restored is set once the cluster has been restored.
 	restored bool
 

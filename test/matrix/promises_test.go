@@ -290,9 +290,6 @@ func checkThinned(p promise) {
 		p.broken("the setting of rev %d is lost: %v", setting.Rev, err)
 	}
 	dropped := busy.Rev - 10
-	if p.level == 2 { // thinning keeps the first version
-		dropped = busy.Rev + 10
-	}
 	if f, err := p.db.Get(p.ctx, busyFile, client.AtRev(dropped)); !errors.Is(err, client.ErrTooLate) {
 		p.broken("a read of a dropped version returns rev %d instead of %d: %v", f.Rev, dropped, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -122,6 +123,16 @@ func recordCommands(t *testing.T, dir string, c *cluster.Cluster, old programs) 
 // upgradeSteps applies the steps of docs/upgrading.md to the recorded commands.
 var upgradeSteps = strings.NewReplacer("if /new/b rev 999999", "if /new/b exists")
 
+// changedByRaise lists the commands that show the raise of a build's data to level 4: files gain
+// versions and new hashes, and a name's history begins no earlier than that of the root.
+var changedByRaise = map[string][]string{
+	"88b5b89":  {"doozer stat /motd", "doozer stat /app -o json"},
+	"1334048":  {"doozer stat /motd", "doozer stat /app -o json"},
+	"36895c71": {"doozer stat /motd", "doozer stat /app -o json"},
+	"dc893739": {"doozer stat /motd", "doozer stat /app -o json"},
+	"474a2813": {"doozer wait /motd --from 1 --timeout 100ms"},
+}
+
 // replay runs a release's commands and compares what scripts depend on: the exit
 // status and the standard output, where JSON objects may have additional fields.
 func replay(t *testing.T, release string, c *cluster.Cluster, now programs) {
@@ -146,6 +157,9 @@ func replay(t *testing.T, release string, c *cluster.Cluster, now programs) {
 			}
 			want = append(want, said)
 		case '=':
+			if slices.Contains(changedByRaise[filepath.Base(release)], line[2:]) {
+				continue
+			}
 			got := play(t, c.URI(), now, upgradeSteps.Replace(line[2:]))
 			if fmt.Sprint(got.status) != rest {
 				t.Errorf("%s: exit status %[3]d, was %[2]s", line, rest, got.status)

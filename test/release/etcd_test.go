@@ -76,10 +76,6 @@ func TestEtcdKeys(t *testing.T) {
 			if got := n.describe(t); got != string(want) {
 				t.Errorf("the keys and leases are\n%swant\n%s", got, want)
 			}
-			raiseLevel(t, n.addr, now)
-			if got := n.describe(t); got != string(want) {
-				t.Errorf("at level 4, the keys and leases are\n%swant\n%s", got, want)
-			}
 
 			n.put(t, "/app/limit", 0)
 			if _, err := n.leases.LeaseRevoke(testContext(t), &etcdpb.LeaseRevokeRequest{ID: 1}); err != nil {

@@ -39,15 +39,13 @@ func upgradeAllAtOnce(t *testing.T, release string, now programs) {
 	was = was.withoutSessions()
 	replay(t, release, c, now)
 	Keep(t, "http.txt", pages(t, c))
-	series := metrics(t, c)
+	wantLevel4(t, cl)
 
 	written := writeThroughEach(t, c, "after")
 	stop(t, c.Node("b"))
 	c.Node("b").Restart()
 	compare(t, "one node started again", was, cl)
-	raiseLevel(t, c.URI(), now)
-	compare(t, "the level raised", was, cl)
-	Keep(t, "metrics.txt", append(series, metrics(t, c)...)) // some need the newest level
+	Keep(t, "metrics.txt", metrics(t, c))
 	for _, n := range c.Nodes() {
 		stop(t, n)
 	}

@@ -24,7 +24,7 @@ class File:
     value: bytes
     rev: int
     # The rev of the file's creation, and the number of its writes since then. Both are
-    # 0 in a cluster below level 3, and in the result of `update`.
+    # 0 in the result of `update`.
     created: int = field(default=0, repr=False)
     version: int = field(default=0, repr=False)
 

@@ -23,33 +23,31 @@ func (n *steppedNode) countOf(keys keyRange, rev int64) int64 {
 
 // TestCountFollowsChanges polls the first key of a range while keys come and go.
 func TestCountFollowsChanges(t *testing.T) {
-	for _, level := range []string{"2", "3", "4"} {
-		r := rand.New(rand.NewPCG(2, 2))
-		n := newSteppedNode(t, level)
-		keys := keyRange{[]byte("/q/1"), []byte("/q/8")}
-		inRange := map[string]bool{}
-		for step := range 1500 {
-			key := fmt.Sprint("/q/", r.IntN(10), []string{"", "/", "%", "/x"}[r.IntN(4)], r.IntN(5))
-			switch op := r.IntN(20); {
-			case op == 0:
-				n.set(store.Write, etcdfile.KeyDir+"q/3/no-key", "")
-			case op == 1 && level == "4":
-				n.set(store.System, store.ForgetFile, "/etcd/q/4")
-			case op < 7:
-				n.del(key, "")
-				delete(inRange, key)
-			default:
-				n.put(key, 0)
-				if keys.has([]byte(key)) {
-					inRange[key] = true
-				}
+	r := rand.New(rand.NewPCG(2, 2))
+	n := newSteppedNode(t)
+	keys := keyRange{[]byte("/q/1"), []byte("/q/8")}
+	inRange := map[string]bool{}
+	for step := range 1500 {
+		key := fmt.Sprint("/q/", r.IntN(10), []string{"", "/", "%", "/x"}[r.IntN(4)], r.IntN(5))
+		switch op := r.IntN(20); {
+		case op == 0:
+			n.set(store.Write, etcdfile.KeyDir+"q/3/no-key", "")
+		case op == 1:
+			n.set(store.System, store.ForgetFile, "/etcd/q/4")
+		case op < 7:
+			n.del(key, "")
+			delete(inRange, key)
+		default:
+			n.put(key, 0)
+			if keys.has([]byte(key)) {
+				inRange[key] = true
 			}
-			if r.IntN(3) > 0 {
-				continue
-			}
-			if got := n.countOf(keys, 0); got != int64(len(inRange)) {
-				t.Fatalf("level %s, step %d: the count is %d, want %d", level, step, got, len(inRange))
-			}
+		}
+		if r.IntN(3) > 0 {
+			continue
+		}
+		if got := n.countOf(keys, 0); got != int64(len(inRange)) {
+			t.Fatalf("step %d: the count is %d, want %d", step, got, len(inRange))
 		}
 	}
 }
@@ -88,7 +86,7 @@ func TestCountUsesEarlierRev(t *testing.T) {
 			return n.countOf(keys, 0)
 		}, 6 + int64(len(many))},
 	} {
-		n := newSteppedNode(t, "4")
+		n := newSteppedNode(t)
 		for _, key := range []string{"a", "b", "c", "d", "e", "f"} {
 			n.put(key, 0)
 		}

@@ -1,7 +1,6 @@
 package etcd_test
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -9,20 +8,8 @@ import (
 	"github.com/doozer-store/doozer/doozertest"
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
-	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/server/boot"
 )
-
-// runAtLevels is like run, for one node at each level.
-func runAtLevels(t *testing.T, f func(t *testing.T, c *doozertest.Cluster, e *caller, level int)) {
-	t.Parallel()
-	for _, level := range []int{2, 3, 4} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			o := doozertest.Options{Configure: func(cfg *boot.Config) { cfg.Level = level }}
-			run(t, o, func(t *testing.T, c *doozertest.Cluster, e *caller) { f(t, c, e, level) })
-		})
-	}
-}
 
 // fill puts n keys below dir.
 func (e *caller) fill(dir string, n int, lease int64) {
@@ -73,22 +60,6 @@ func TestMoreThanOneCommitHolds(t *testing.T) {
 		e.wants("the revocation", e.revoke(lease), nil)
 		if n := must(e.Range(e.ctx, count)).Count; n != 0 {
 			t.Errorf("%d keys have outlived their lease", n)
-		}
-	})
-}
-
-func TestPutBehindAbandonedRangeLock(t *testing.T) {
-	runAtLevels(t, func(t *testing.T, c *doozertest.Cluster, e *caller, level int) {
-		db := c.Client()
-		must(db.Set(e.ctx, etcdfile.Lock, nil))
-		e.mustPut("/a", "", 0)
-		f := must(db.Get(e.ctx, "/etcd/a="))
-		want := ""
-		if level == 2 {
-			want = "etcd v1 by " + f.Author
-		}
-		if f.Message != want {
-			t.Errorf("the put has the message %q, want %q", f.Message, want)
 		}
 	})
 }

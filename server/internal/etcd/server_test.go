@@ -141,16 +141,13 @@ func TestNotOpenWithoutKeys(t *testing.T) {
 }
 
 func TestLimits(t *testing.T) {
-	runAtLevels(t, func(t *testing.T, c *doozertest.Cluster, e *caller, level int) {
+	run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster, e *caller) {
 		var puts pb.TxnRequest
 		for i := range 128 {
 			puts.Success = append(puts.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(numbered("/d", i))}}})
 		}
 		e.wants("128 puts", errOf(e.Txn(e.ctx, &puts)), nil)
 		e.mustPut("/d/more", "", 0)
-		if level == 2 {
-			e.wants("deleting 129 keys", e.deleteBelow("/d"), rpctypes.ErrGRPCTooManyOps)
-		}
 		if n := must(e.DeleteRange(e.ctx, &pb.DeleteRangeRequest{Key: []byte("/d/0"), RangeEnd: []byte("/d/1")})).Deleted; n != 128 {
 			t.Errorf("%d keys were deleted, want 128", n)
 		}
@@ -182,11 +179,7 @@ func TestLimits(t *testing.T) {
 			t.Errorf("%d keys have outlived their lease", n)
 		}
 		e.wants("deleting a key in a full store", errOf(e.DeleteRange(e.ctx, &pb.DeleteRangeRequest{Key: []byte("/v/0000")})), nil)
-		var want error
-		if level == 2 {
-			want = rpctypes.ErrGRPCNoSpace
-		}
-		e.wants("deleting a range in a full store", e.deleteBelow("/v"), want)
+		e.wants("deleting a range in a full store", e.deleteBelow("/v"), nil)
 	})
 }
 

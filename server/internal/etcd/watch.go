@@ -135,7 +135,7 @@ func (ws *watchStream) notifyIdle() {
 // prepareResume reports the progress of the watches that could not resume at another node.
 //
 // A client resumes a watch after the last rev that it received. The history may have dropped that
-// rev, although no key of the watch has changed. At level 4, that happens only to a missing key
+// rev, although no key of the watch has changed. That happens only to a missing key
 // or a part of a name, in a directory where other keys come and go.
 //
 // No other watch gets a response that it has not asked for: some clients crash if one has no events.

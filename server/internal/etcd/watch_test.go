@@ -69,10 +69,9 @@ func TestStreamForEachWatch(t *testing.T) {
 
 // runWithHistory is like run, for a node with a short history. fill overflows that with keys that
 // come and go, and whose names begin with prefix.
-func runWithHistory(t *testing.T, level int, f func(t *testing.T, c *doozertest.Cluster, e *caller, fill func(*caller, string))) {
+func runWithHistory(t *testing.T, f func(t *testing.T, c *doozertest.Cluster, e *caller, fill func(*caller, string))) {
 	const history = 100
 	o := doozertest.Options{Configure: func(c *boot.Config) {
-		c.Level = level
 		c.History = history
 	}}
 	fill := func(e *caller, prefix string) {
@@ -91,19 +90,16 @@ func runWithHistory(t *testing.T, level int, f func(t *testing.T, c *doozertest.
 func TestQuietWatch(t *testing.T) {
 	for _, row := range []struct {
 		name      string
-		level     int
 		exists    bool // the directory of the watch has a key
 		end       func(*doozertest.Node)
 		responses int
 	}{
-		{"level 2, stop", 2, true, (*doozertest.Node).Stop, 1},
-		{"level 3, stop", 3, true, (*doozertest.Node).Stop, 1},
-		{"level 4, stop", 4, true, (*doozertest.Node).Stop, 0},
-		{"level 4, crash", 4, true, (*doozertest.Node).Crash, 0},
-		{"level 4, stop, no key", 4, false, (*doozertest.Node).Stop, 1},
+		{"stop", true, (*doozertest.Node).Stop, 0},
+		{"crash", true, (*doozertest.Node).Crash, 0},
+		{"stop, no key", false, (*doozertest.Node).Stop, 1},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			runWithHistory(t, row.level, func(t *testing.T, c *doozertest.Cluster, e *caller, fill func(*caller, string)) {
+			runWithHistory(t, func(t *testing.T, c *doozertest.Cluster, e *caller, fill func(*caller, string)) {
 				if row.exists {
 					e.mustPut("/d/first", "", 0)
 				}
@@ -138,7 +134,7 @@ func TestQuietWatch(t *testing.T) {
 
 // TestReachOfRange reads the past of a quiet key and of its busy neighbors.
 func TestReachOfRange(t *testing.T) {
-	runWithHistory(t, 4, func(t *testing.T, _ *doozertest.Cluster, e *caller, fill func(*caller, string)) {
+	runWithHistory(t, func(t *testing.T, _ *doozertest.Cluster, e *caller, fill func(*caller, string)) {
 		e.mustPut("/app/limit", "10", 0)
 		rev := e.get("/app/limit").ModRevision
 		e.mustPut("/app/limit", "9999", 0)

@@ -25,7 +25,7 @@
 // # Setup
 //
 // The first leader gives the cluster its id, settings and level, and writes
-// /ctl/cluster/id last; see registrar.setUp.
+// /ctl/cluster/id last; see registrar.setUp. Any node raises data of an older level.
 //
 // # Membership changes
 //

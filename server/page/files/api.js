@@ -66,10 +66,6 @@ export function inScope(glob) {
   return globs.length ? globs : [glob]
 }
 
-// topOf returns the widest directory around a path that has one history at level 3.
-/** @param {string} path */
-export const topOf = (path) => (root() === '/' && path ? path.split('/', 2).join('/') : root())
-
 /** @param {string} dir */
 export const setRoot = (dir) => kept.setItem('doozer.root', dir)
 
@@ -359,7 +355,7 @@ export async function* list({ dir, glob, at, values, partial, after = '', limit 
 const isGap = (entry) => entry.kind === 'gap'
 
 // gaps returns the first gaps of glob at a rev or at a time, with the fields rev and more of the
-// list. It fails below level 4, if there would be any.
+// list.
 /** @param {string} glob @param {{ at?: number, time?: number }} when */
 export async function gaps(glob, { at, time }) {
   const when = time ? { time: new Date(time).toISOString().replace('Z', '999999Z'), ...present() } : { rev: at }

@@ -176,7 +176,7 @@ async function deleteAll(dir, { rev, files }, message) {
   try {
     return await api.txn(steps, message, [{ path: dir, dir: true, rev }])
   } catch (error) {
-    // A condition on a directory needs level 3, and a rule without exceptions in that directory.
+    // A condition on a directory needs a rule without exceptions in that directory.
     if (!['DENIED', 'BAD_REQUEST', 'TOO_LARGE'].includes(asFailure(error).code ?? '')) throw error
   }
   // Conditions on the files miss a new file. One that appears after this check stays.

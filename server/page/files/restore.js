@@ -182,7 +182,7 @@ export async function execute(plan, message) {
       return [(await api.txn(steps, message, conditionsOf(steps))).rev]
     } catch (thrown) {
       const error = asFailure(thrown)
-      // The plan is too large, or the cluster is below level 3. Other errors name a file.
+      // The plan is too large. Other errors name a file.
       if (!['BAD_REQUEST', 'TOO_LARGE'].includes(error.code ?? '') || error.path) throw error
     }
   }

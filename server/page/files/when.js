@@ -35,10 +35,11 @@ export function parseWhen(text, present = now()) {
 /** @param {number} time */
 const valid = (time) => (time > 0 ? { time } : null)
 
-// revAt returns the rev of the files of glob at a time. Times never decrease with the rev, so
+// revAt returns the rev of the visible files at a time. Times never decrease with the rev, so
 // it bisects the log. It throws if the history starts later.
 /** @param {number} time @param {number} newest */
-export async function revAt(time, newest, glob = api.scope()) {
+export async function revAt(time, newest) {
+  const glob = api.scope()
   /** @param {number} to */
   const upTo = (to) => api.log({ glob, to, limit: 1 })
   const { oldest, since = '' } = await upTo(0)

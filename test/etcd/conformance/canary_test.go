@@ -50,7 +50,7 @@ func TestCanaries(t *testing.T) {
 					left--
 				}
 			}
-			r := startRun(t, setup{level4, tc.load, few}, func(addr string) string { return startProxy(t, addr, change) })
+			r := startRun(t, setup{tc.load, few}, func(addr string) string { return startProxy(t, addr, change) })
 			db := r.Client()
 			r.awaitWrites(db)
 			setLeft(10)

@@ -76,23 +76,16 @@ func TestDifferential(t *testing.T) {
 	}
 	for i := range uint64(seeds) {
 		seed := need.Seed() + i
-		levels := allLevels[int(i)%len(allLevels)]
-		t.Run(fmt.Sprintf("%s seed %d", levels, seed), func(t *testing.T) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			g := newGenerator(seed)
 			epochs := record(t, g, total/seeds/epochSize, epochSize)
-			doozertest.Run(t, levels.options(), func(t *testing.T, c *doozertest.Cluster) {
+			doozertest.Run(t, threePorts, func(t *testing.T, c *doozertest.Cluster) {
 				r := &replayer{t: t, rand: g.Rand}
 				for _, n := range c.Nodes() {
 					r.ports = append(r.ports, dial(t, n.EtcdAddr(), grpc.WithContextDialer(c.Dial)))
 				}
 				r.revs = revisions{r.sync(r.ports[0])}
-				var raising sync.WaitGroup
-				defer raising.Wait()
-				for i, e := range epochs {
-					if levels == raised && i == len(epochs)/2 {
-						db := c.Client()
-						raising.Go(func() { raise(t, db) })
-					}
+				for _, e := range epochs {
 					r.replay(e)
 				}
 				t.Logf("equal: %d requests, of which %d failed; %d events. Not sent: %d transactions", r.requests, r.errors, r.events, g.skipped)

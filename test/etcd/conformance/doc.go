@@ -7,9 +7,6 @@
 // etcd's model and checker, unchanged, then judge the history. TestCanaries shows that
 // they reject a port that is wrong.
 //
-// Both run at levels 2, 3 and 4, and while the level is raised. Below the long tier,
-// TestRobustness has only the last of these, with faults before and after the raise.
-//
 // The environment variable DOOZER_TEST_SEED repeats a differential test exactly. Flags make
 // the tests longer:
 //

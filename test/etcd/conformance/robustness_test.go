@@ -3,6 +3,7 @@ package conformance
 import (
 	"context"
 	"flag"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -65,14 +66,10 @@ func TestRobustness(t *testing.T) {
 	}
 	for name, load := range map[string]traffic.Traffic{"etcd": traffic.EtcdPutDeleteLease, "kubernetes": traffic.Kubernetes} {
 		for h := range histories {
-			levels := allLevels[h%len(allLevels)]
-			t.Run(name+" "+string(levels), func(t *testing.T) {
+			t.Run(fmt.Sprint(name, " ", h), func(t *testing.T) {
 				t.Parallel()
-				r := startRun(t, setup{levels, load, profile}, nil)
+				r := startRun(t, setup{load, profile}, nil)
 				for i := range count {
-					if levels == raised && i == count/2 {
-						raise(t, r.Client())
-					}
 					victim := r.Leader()
 					if i >= len(faults) { // each fault hits the leader first, and then any node
 						victim = r.Nodes()[rand.IntN(len(r.Nodes()))]
@@ -88,6 +85,8 @@ func TestRobustness(t *testing.T) {
 		}
 	}
 }
+
+var threePorts = doozertest.Options{Nodes: 3, Etcd: true}
 
 // run is a cluster under etcd's traffic.
 type run struct {
@@ -105,7 +104,6 @@ type run struct {
 
 // setup describes the cluster and the traffic of a run.
 type setup struct {
-	levels  levels
 	load    traffic.Traffic
 	profile traffic.Profile
 }
@@ -116,7 +114,7 @@ func startRun(t *testing.T, s setup, proxy func(addr string) string) *run {
 	load := s.load
 	profile := s.profile
 	r := &run{
-		Cluster: doozertest.Start(t, s.levels.options()), t: t, load: load,
+		Cluster: doozertest.Start(t, threePorts), t: t, load: load,
 		clients: recording.NewSet(identity.NewIDProvider(), time.Now()), lastRev: make(chan int64, 1), watchErr: make(chan error, 1),
 	}
 	t.Cleanup(r.clients.Close)

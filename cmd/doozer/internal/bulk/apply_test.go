@@ -18,10 +18,8 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
-	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/server/boot"
 )
 
 // texts has the contents of files by their names. A text "-> X" stands for a link to X.
@@ -207,13 +205,13 @@ func TestApplyPrintsItsPlan(t *testing.T) {
 	})
 }
 
-// TestApplyMeanwhile writes a file after the plan. Below level 3, apply uses batches.
+// TestApplyMeanwhile writes a file after the plan, of one transaction and of batches.
 func TestApplyMeanwhile(t *testing.T) {
-	for _, level := range []int{2, 4} {
+	for limit, stderr := range map[int64]string{1 << 20: applied, 1: ".*changed 2 files in several transactions.*"} {
 		t.Chdir(t.TempDir())
 		texts{"changed": "2", "same": "1"}.save(t, "in")
-		options := doozertest.Options{Configure: func(c *boot.Config) { c.Level = level }}
-		program.OnCluster(t, options, func(t *testing.T, n *clitest.Node) {
+		program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+			n.LimitTxn(limit)
 			count := 0
 			for name, conflict := range map[string]bool{"changed": true, "same": true, "gone": true, "new": true, "mine/x": false, "x~": false} {
 				count++
@@ -227,7 +225,7 @@ func TestApplyMeanwhile(t *testing.T) {
 				step := clitest.Step{Line: name, Status: 1, Stderr: ".*" + dir + "/" + name + " was changed by another client; nothing was changed.*"}
 				if !conflict {
 					files = texts{"changed": "2", "same": "1"}
-					step = clitest.Step{Line: name, Stderr: applied}
+					step = clitest.Step{Line: name, Stderr: stderr}
 				}
 				step.Compare(t, &inv)
 				files[name] = "other"

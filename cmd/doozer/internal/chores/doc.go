@@ -67,7 +67,7 @@
 //
 // These routines of the manual are omitted:
 //
-//   - Securing a cluster, moving in from etcd, raising the level and starting over happen once.
+//   - Securing a cluster, moving in from etcd and starting over happen once.
 //   - With an own PKI, renewal replaces files that doozer doesn't write.
 //   - The archive's copy never deletes, by design. The copy to a second region and
 //     'doozerd look' need a second cluster.

@@ -30,7 +30,7 @@ func (n *Node) Intercept(f func(message any)) {
 		next grpc.Streamer,
 		opts ...grpc.CallOption,
 	) (grpc.ClientStream, error) {
-		for _, o := range opts {
+		for _, o := range slices.Backward(opts) { // the last codec has the earlier interceptors
 			if o, ok := o.(grpc.ForceCodecV2CallOption); ok && method == doozerpb.Doozer_Do_FullMethodName {
 				return next(ctx, desc, cc, method, append(slices.Clone(opts), grpc.ForceCodecV2(doCodec{o.CodecV2, f}))...)
 			}
@@ -87,4 +87,14 @@ func (c doCodec) Unmarshal(data mem.BufferSlice, v any) error {
 		return err
 	}
 	return c.CodecV2.Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, v)
+}
+
+// LimitTxn tells later verbs that the node accepts transactions of only that many bytes. A few
+// files then need batches.
+func (n *Node) LimitTxn(bytes int64) {
+	n.Intercept(func(m any) {
+		if res, ok := m.(*doozerpb.Response); ok && res.GetRev() != nil {
+			res.GetRev().MaxTxnBytes = bytes
+		}
+	})
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// ErrNeedsBatches means that some changes are too large for one transaction, or that the
-// cluster is below level 3. Nothing was changed.
+// ErrNeedsBatches means that some changes are too large for one transaction. Nothing was
+// changed.
 var ErrNeedsBatches = errors.New("the changes don't fit into one transaction")
 
 // Guard requires that no file below Dir has changed, appeared or disappeared since Rev, at
@@ -80,29 +80,11 @@ func (add changes) run(ctx context.Context, db *client.Client, message string) (
 	if err != nil {
 		return Done{}, err
 	}
-	var done Done
-	if limit == 0 {
-		done, err = add.inOneBatch(ctx, db, message)
-	} else {
-		done, err = add.atOnce(ctx, db, message, limit)
-	}
+	done, err := add.atOnce(ctx, db, message, limit)
 	if errors.Is(err, ErrNeedsBatches) {
 		return add.inBatches(ctx, db, message)
 	}
 	return done, err
-}
-
-// inOneBatch makes the changes in a transaction that every level accepts, or returns
-// ErrNeedsBatches.
-func (add changes) inOneBatch(ctx context.Context, db *client.Client, message string) (Done, error) {
-	b := &batch{txn: client.Txn{Message: message}}
-	b.send = func(context.Context, client.Txn) (int64, error) { return 0, ErrNeedsBatches }
-	if err := add(ctx, b); err != nil {
-		return Done{}, err
-	}
-	b.send = func(ctx context.Context, t client.Txn) (int64, error) { return db.Txn(ctx, t) }
-	err := b.flush(ctx)
-	return b.done, err
 }
 
 // atOnce makes the changes in one transaction of up to limit bytes, or returns ErrNeedsBatches.

@@ -14,7 +14,7 @@ import (
 
 // Limits of one batch.
 const (
-	// maxChanges is the store's own limit for changes, and for conditions, below level 3.
+	// maxChanges is the number of changes up to which a transaction counts as small.
 	maxChanges = 128
 	// maxBytes is far below the store's limit, to avoid delaying other writes. A
 	// larger value gets its own transaction.
@@ -50,9 +50,8 @@ type batch struct {
 	// Only such a transaction uses guard.
 	limit int
 	guard Guard
-	// If wide is set, only maxBytes limits a batch, and paths and messages count too. That
-	// needs level 3.
-	wide bool
+	// Otherwise size limits each transaction, in bytes.
+	size int
 }
 
 func newBatch(db *client.Client, message string) *batch {
@@ -104,13 +103,13 @@ func (add changes) check(ctx context.Context, db *client.Client, message string)
 	return c.checkRoom()
 }
 
-// sendBatches is like fill, with batches as large as the level of db allows.
+// sendBatches is like fill, with batches that db accepts.
 func (add changes) sendBatches(ctx context.Context, db *client.Client, b *batch) (Done, error) {
 	limit, err := db.MaxTxnBytes(ctx)
 	if err != nil {
 		return Done{}, err
 	}
-	b.wide = limit > 0
+	b.size = min(maxBytes, limit)
 	err = add.fill(ctx, b)
 	return b.done, err
 }
@@ -143,23 +142,18 @@ func (b *batch) add(ctx context.Context, cond []client.Cond, ops ...client.Op) e
 	for _, op := range ops {
 		size += len(op.Value)
 	}
-	switch {
-	case b.limit > 0:
+	if b.limit > 0 {
 		if len(b.txn.Do)+len(ops) > store.MaxTxnParts || b.bytes+size > b.limit {
 			return ErrNeedsBatches // don't read the rest into memory
 		}
-	case b.wide:
+	} else {
 		for _, op := range ops { // the path is in a condition too, and the node adds the author
 			size += 2*len(op.Path) + len(b.txn.Message) + store.MaxName
 		}
-		if b.bytes+size > maxBytes {
+		if b.bytes+size > b.size {
 			if err := b.flush(ctx); err != nil {
 				return err
 			}
-		}
-	case len(b.txn.If)+len(cond) > maxChanges || len(b.txn.Do)+len(ops) > maxChanges || b.bytes+size > maxBytes:
-		if err := b.flush(ctx); err != nil {
-			return err
 		}
 	}
 	b.txn.If = append(b.txn.If, cond...)

@@ -189,9 +189,9 @@ func (c *checker) count(ctx context.Context, t client.Txn) error {
 		c.limits = map[string]*room{}
 		for _, l := range limits {
 			c.limits[l.Dir] = &room{DirLimit: l, now: l.Used}
-			if l.CountsDirs {
-				c.dirs = &dirCounter{db: c.db, entries: map[string]int64{}}
-			}
+		}
+		if len(limits) > 0 {
+			c.dirs = &dirCounter{db: c.db, entries: map[string]int64{}}
 		}
 	}
 	if c.dirs != nil {

@@ -7,48 +7,44 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
-	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/server/boot"
 	"github.com/doozer-store/doozer/store"
 )
 
 // TestPredictedSize moves files to other directories in batches. The checker must predict
 // the size that the store then reports.
 func TestPredictedSize(t *testing.T) {
-	for _, level := range []int{3, 4} {
-		o := doozertest.Options{Configure: func(c *boot.Config) { c.Level = level }}
-		clitest.Program(nil).OnCluster(t, o, func(t *testing.T, n *clitest.Node) {
-			n.Write(t, store.LimitsFile, "/d 1MiB\n")
-			n.Write(t, "/d/old/7/stays", "")
+	clitest.Program(nil).OnNode(t, func(t *testing.T, n *clitest.Node) {
+		n.Write(t, store.LimitsFile, "/d 1MiB\n")
+		n.Write(t, "/d/old/7/stays", "")
+		for i := range 100 {
+			n.Write(t, fmt.Sprintf("/d/old/%d/%d", i/2, i), "")
+		}
+		move := changes(func(ctx context.Context, b *batch) error {
 			for i := range 100 {
-				n.Write(t, fmt.Sprintf("/d/old/%d/%d", i/2, i), "")
-			}
-			move := changes(func(ctx context.Context, b *batch) error {
-				for i := range 100 {
-					from, to := fmt.Sprintf("/d/old/%d/%d", i/2, i), fmt.Sprintf("/d/new/%d/deep/%d", i/3, i)
-					conds := []client.Cond{b.expect(from, &client.File{Rev: 1 << 62}), b.expect(to, nil)}
-					if err := b.add(ctx, conds, client.DelOp(from), client.SetOp(to, nil)); err != nil {
-						return err
-					}
-				}
-				return nil
-			})
-			c := newChecker(n.DB)
-			send := func(ctx context.Context, t client.Txn) (int64, error) { return 0, c.check(ctx, t) }
-			for _, b := range []*batch{{send: send, sizes: c.sizes}, newBatch(n.DB, "")} {
-				if err := move.fill(t.Context(), b); err != nil {
-					t.Fatal(err)
+				from, to := fmt.Sprintf("/d/old/%d/%d", i/2, i), fmt.Sprintf("/d/new/%d/deep/%d", i/3, i)
+				conds := []client.Cond{b.expect(from, &client.File{Rev: 1 << 62}), b.expect(to, nil)}
+				if err := b.add(ctx, conds, client.DelOp(from), client.SetOp(to, nil)); err != nil {
+					return err
 				}
 			}
-			limits, err := n.DB.DirLimits(t.Context())
-			if err != nil {
+			return nil
+		})
+		c := newChecker(n.DB)
+		send := func(ctx context.Context, t client.Txn) (int64, error) { return 0, c.check(ctx, t) }
+		for _, b := range []*batch{{send: send, sizes: c.sizes}, newBatch(n.DB, "")} {
+			b.size = 20 << 10
+			if err := move.fill(t.Context(), b); err != nil {
 				t.Fatal(err)
 			}
-			for _, l := range limits {
-				if predicted := c.limits[l.Dir].now; l.Dir == "/d" && predicted != l.Used {
-					t.Errorf("level %d: %s has %d bytes, predicted %d", level, l.Dir, l.Used, predicted)
-				}
+		}
+		limits, err := n.DB.DirLimits(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, l := range limits {
+			if predicted := c.limits[l.Dir].now; l.Dir == "/d" && predicted != l.Used {
+				t.Errorf("%s has %d bytes, predicted %d", l.Dir, l.Used, predicted)
 			}
-		})
-	}
+		}
+	})
 }

@@ -7,9 +7,9 @@
 // determines all files of a directory, one Guard replaces these conditions, and also
 // notices new files.
 //
-// A larger operation, and any below level 3, is divided into batches of about 1 MiB, or of
-// 128 changes below level 3. Each is a transaction with conditions on its files. If an operation stops between
-// two batches, repeating the same call completes it. Done.Revs has what an undo needs.
+// A larger operation is divided into batches of about 1 MiB. Each is a transaction with
+// conditions on its files. If an operation stops between two batches, repeating the same call
+// completes it. Done.Revs has what an undo needs.
 //
 // Before the first of several transactions, a checker asks whether the store would
 // accept them all: their paths and values, the caller's rights, and the size limits.

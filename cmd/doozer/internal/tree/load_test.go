@@ -8,21 +8,22 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
-	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/server/boot"
 )
 
-// load sets the files /d/000 to /d/count to "loaded", with a plan that expects none of them.
+// load sets the files /d/000 to /d/count to loaded, with a plan that expects none of them.
 func load(t *testing.T, db *client.Client, existing Existing, count int) (*Loader, error) {
 	t.Helper()
 	l := NewLoader(db, existing, "why")
 	var p Plan
 	for i := range count {
-		f := client.File{Path: fmt.Sprintf("/d/%03d", i), Value: []byte("loaded")}
+		f := client.File{Path: fmt.Sprintf("/d/%03d", i), Value: []byte(loaded)}
 		p = append(p, Difference{Name: f.Path, A: &f})
 	}
 	return l, l.Write(t.Context(), p, func() {})
 }
+
+// loaded is a value of which a batch takes 32.
+var loaded = strings.Repeat("x", 31<<10+500)
 
 // The result depends on the existing files. A second run continues where the first
 // one failed.
@@ -32,14 +33,14 @@ func TestLoad(t *testing.T) {
 		written, same, kept int
 		value               string // final value of the file that had another value
 	}{
-		{Refuse, 128, 0, 0, "other"}, // the first transaction; the second one contains that file
+		{Refuse, 191, 1, 0, "other"}, // six transactions; the seventh contains that file
 		{Keep, 298, 1, 1, "other"},
-		{Replace, 299, 1, 0, "loaded"},
+		{Replace, 299, 1, 0, loaded},
 	}
 	for _, tt := range tests {
-		clitest.Of().OnCluster(t, doozertest.Options{Configure: func(c *boot.Config) { c.Level = 2 }}, func(t *testing.T, n *clitest.Node) {
+		clitest.Of().OnNode(t, func(t *testing.T, n *clitest.Node) {
 			db := n.DB
-			n.Write(t, "/d/150", "loaded")
+			n.Write(t, "/d/150", loaded)
 			n.Write(t, "/d/200", "other")
 			l, err := load(t, db, tt.existing, 300)
 			other, refused := errors.AsType[*OtherError](err)
@@ -53,10 +54,10 @@ func TestLoad(t *testing.T) {
 				t.Errorf("%d: %q, %v", tt.existing, f.Value, err)
 			}
 			if refused {
-				n.Write(t, "/d/200", "loaded")
+				n.Write(t, "/d/200", loaded)
 			}
 			l, err = load(t, db, tt.existing, 300)
-			if want := 300 - 2 - 128; refused && (err != nil || l.Done.Files != want) || !refused && (err != nil || l.Done.Files != 0) {
+			if want := 300 - 2 - 191; refused && (err != nil || l.Done.Files != want) || !refused && (err != nil || l.Done.Files != 0) {
 				t.Errorf("%d: second run: %+v, %v", tt.existing, l.Done, err)
 			}
 		})

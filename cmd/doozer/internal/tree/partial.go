@@ -203,7 +203,7 @@ func (w *When) Explain(ctx context.Context, db *client.Client, arg string, err e
 	}
 	gaps, failed := w.gaps(ctx, db, files.Below())
 	switch {
-	case failed != nil: // the cluster is below level 4, or nothing is known then
+	case failed != nil: // nothing is known then
 		return err
 	case len(gaps) == 0 && mayBeFile:
 		return err

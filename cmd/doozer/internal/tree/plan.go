@@ -51,11 +51,13 @@ func (p Plan) Transactions(ctx context.Context, db *client.Client, message strin
 // Do makes the changes, in one transaction if possible. It stops with an error at a file
 // that has changed since the plan was made.
 func (p Plan) Do(ctx context.Context, db *client.Client, message string) (Done, error) {
-	done, err := changes(p.add).inOneBatch(ctx, db, message) // saves the request for the limit
-	if errors.Is(err, ErrNeedsBatches) {
-		return changes(p.add).run(ctx, db, message)
+	if len(p) <= maxChanges { // saves the request for the limit
+		done, err := changes(p.add).atOnce(ctx, db, message, maxBytes)
+		if !errors.Is(err, ErrNeedsBatches) {
+			return done, err
+		}
 	}
-	return done, err
+	return changes(p.add).run(ctx, db, message)
 }
 
 // AtOnce is like Do, but uses one transaction or returns ErrNeedsBatches.
@@ -64,7 +66,7 @@ func (p Plan) AtOnce(ctx context.Context, db *client.Client, message string, gua
 	if err != nil {
 		return Done{}, err
 	}
-	if limit == 0 || len(p) > store.MaxTxnParts {
+	if len(p) > store.MaxTxnParts {
 		return Done{}, ErrNeedsBatches
 	}
 	return changes(func(ctx context.Context, b *batch) error {

@@ -12,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/store"
 )
 
 // onNode runs fn with a new node and a client of it. The first write has rev 11.
@@ -48,6 +49,7 @@ func TestRemove(t *testing.T) {
 		n.Write(t, "/dd", "stays")
 		ctx := t.Context()
 		b := newBatch(db, "")
+		b.size = 128 * (2*len("/d/000") + store.MaxName)
 		var err error
 		for i, path := range paths(t, db, "/d/**") {
 			if i == 200 {

@@ -239,7 +239,7 @@ func (s *revSearch) partialRev(ctx context.Context, db *client.Client, reach cli
 		}
 		rev = max(rev, higher)
 	}
-	if errors.Is(err, client.ErrTooLate) || errors.Is(err, client.ErrBadRequest) { // the latter below level 4
+	if errors.Is(err, client.ErrTooLate) {
 		return 0, tooEarly(reach.Since, reach.Oldest)
 	}
 	return rev, err
