@@ -90,7 +90,7 @@ func (d *Dir) endsAt(to int64) error {
 
 // lostAfter adds the remedy to the reason why the changes after rev can't be restored.
 func lostAfter(rev int64, why error) error {
-	return fmt.Errorf("%w; find another copy, or accept the loss of all changes after rev %d: restore with --to %[2]d", why, rev)
+	return fmt.Errorf("%w; wait if the archiver is making a backup, find another copy, or accept the loss of all changes after rev %d: restore with --to %[2]d", why, rev)
 }
 
 // withFlaws adds the damaged files to err.

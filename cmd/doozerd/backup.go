@@ -280,14 +280,14 @@ func (p *program) printLiveState(l *restore.LiveState) {
 	}
 }
 
-// printAccess lists what stays revoked, and the identities that have access.
+// printAccess lists what stays revoked, and the identities that remain.
 func (p *program) printAccess(r *restore.Restored) {
 	if len(r.Revoked) > 0 {
 		fmt.Fprintf(p.stdout, "\nThese were revoked after --to, and stay revoked:\n  %s\n", strings.Join(r.Revoked, "\n  "))
 	}
 	if len(r.Identities) > 0 {
 		fmt.Fprintf(p.stdout, `
-These identities have access: %s.
+These identities have an access rule: %s.
 If you have revoked a key or access token of theirs after %s, start over with
 --revoke NAME and a new directory, or run 'doozer access rm NAME' at once after the start.
 `, abridge(r.Identities), formatTime(r.Until))

@@ -42,13 +42,14 @@ func (p *page) awaitChange(limit time.Duration) error {
 
 // waits returns a function for each watch that p needs. Each returns after a change.
 func (p *page) waits(ctx context.Context) (waits []func() error) {
+	isUsed := p.usedLists()
 	listed := map[string]bool{}
 	for _, files := range p.read {
 		path := files.Globs[0]
 		glob := p.reader.files[path].glob
 		switch {
 		case p.hasReadDirOf(path), listed[glob]:
-		case glob != "" && len(files.Globs) == 1:
+		case isUsed[glob] && len(files.Globs) == 1:
 			listed[glob] = true
 			waits = append(waits, func() error { return p.awaitListed(ctx, glob) })
 		default:
@@ -59,6 +60,26 @@ func (p *page) waits(ctx context.Context) (waits []func() error) {
 		}
 	}
 	return waits
+}
+
+// usedLists returns the globs of the lists that are worth one watch. That also receives the changes
+// of files that p has not read, so p must have read many files, and most of the bytes.
+func (p *page) usedLists() map[string]bool {
+	paths, surplus := map[string]int{}, map[string]int{}
+	for path, f := range p.reader.files {
+		size := len(path) + len(f.value)
+		if p.noted[path] {
+			paths[f.glob]++
+			surplus[f.glob] += size
+		} else {
+			surplus[f.glob] -= size
+		}
+	}
+	used := map[string]bool{}
+	for glob, n := range paths {
+		used[glob] = glob != "" && n >= minWatched && surplus[glob] > 0
+	}
+	return used
 }
 
 // hasReadDirOf reports whether the result depends on all files below a parent of path.

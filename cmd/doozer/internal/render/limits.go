@@ -26,6 +26,8 @@ const (
 const (
 	// minGets is the number of single reads after which a list begins.
 	minGets = 16
+	// minWatched is the number of paths from which one watch of their list replaces one for each.
+	minWatched = 64
 	// filesPerGet is about the number of small files in a list that cost as much as a single read.
 	filesPerGet = 100
 	// bytesPerFile is the size of a value that costs as much as another small file.

@@ -66,6 +66,22 @@ func TestManyGets(t *testing.T) {
 	})
 }
 
+// A template gets no changes of files that it doesn't read, unless they are a small part of a list.
+func TestWatchesOfListedPaths(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		writeSites(t, n.DB, 100)
+		check := func(gets int) {
+			p, _ := execute(t, n.DB, fmt.Sprintf(getAll, gets))
+			if watches := len(p.waits(t.Context())); watches != gets {
+				t.Errorf("%d gets have %d watches, want one each", gets, watches)
+			}
+		}
+		check(minWatched - 1)
+		n.Write(t, "/sites/large/host", strings.Repeat("x", 10_000))
+		check(100)
+	})
+}
+
 // A few paths don't pay for the list of a large directory.
 func TestFewGetsOfManyFiles(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
