@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/doozer-store/doozer/internal/memnet"
+	"github.com/doozer-store/doozer/internal/sys/memnet"
 )
 
 // network is an in-memory network that all tests share. Each test runs in a bubble

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"sync"
 
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // Source is the part of Client that Follow and Views use. The client of package fakestore

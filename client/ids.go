@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 

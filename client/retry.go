@@ -9,7 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/client/internal/route"
-	"github.com/doozer-store/doozer/internal/backoff"
+	"github.com/doozer-store/doozer/internal/sys/backoff"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/client/internal/route"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 

@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/doozer-store/doozer/internal/repeatlog"
+	"github.com/doozer-store/doozer/internal/sys/repeatlog"
 )
 
 // Node is a member of the cluster. Its methods may be called from any goroutine.

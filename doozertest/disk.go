@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // forever is the duration of a sync on a disk that hangs.

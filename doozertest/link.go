@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // Link describes a slow link. Both directions have this delay and rate, and don't affect

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/doozer-store/doozer/internal/memnet"
+	"github.com/doozer-store/doozer/internal/sys/memnet"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/memnet"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/memnet"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // process is the boot.Network of one run of a node, or of a client on its machine. It

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/doozer-store/doozer/client/archive"
+	"github.com/doozer-store/doozer/backup/archive"
 )
 
 // archived writes an archive with one archiver, then with two at once. The last

@@ -17,7 +17,7 @@ import (
 	"github.com/doozer-store/doozer/client/registry"
 	hashring "github.com/doozer-store/doozer/client/ring"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // companion is a program that uses the store during a restore, for example to hold
@@ -75,7 +75,7 @@ func (x *scene) newSession() (*session.Session, *client.Client) {
 // poll waits until problem returns "". After companionLimit it returns an error with
 // the last problem.
 func poll(problem func() string) error {
-	last, ok := cluster.Poll(companionLimit, func() (bool, string) {
+	last, ok := testbed.Poll(companionLimit, func() (bool, string) {
 		p := problem()
 		return p == "", p
 	})

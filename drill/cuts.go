@@ -5,15 +5,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/drill/proxy"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // partition cuts the directions that the chosen shape selects.
 func partition(pick func(x *scene, n int) shape) step {
 	return func(x *scene) {
 		l := x.leader()
-		nodes := append([]*cluster.Node{l}, shuffled(x, x.c.Others(l))...)
+		nodes := append([]*testbed.Node{l}, shuffled(x, x.c.Others(l))...)
 		s := pick(x, len(nodes))
 		var cuts []string
 		for i, from := range nodes {
@@ -30,7 +30,7 @@ func partition(pick func(x *scene, n int) shape) step {
 	}
 }
 
-func shuffled(x *scene, nodes []*cluster.Node) []*cluster.Node {
+func shuffled(x *scene, nodes []*testbed.Node) []*testbed.Node {
 	x.r.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	return nodes
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // damagedDisks kills as many nodes as the cluster can lose, and damages a file of each. When
@@ -28,7 +28,7 @@ func damagedDisks(x *scene) {
 }
 
 // damageFile damages a random file of a stopped node, so that the node can't start with it.
-func (x *scene) damageFile(n *cluster.Node) (what string, err error) {
+func (x *scene) damageFile(n *testbed.Node) (what string, err error) {
 	segments, err := filepath.Glob(filepath.Join(n.DataDir(), "log", "*.wal"))
 	if err != nil || len(segments) == 0 {
 		return "", fmt.Errorf("find the log of node %s: %q, %v", n.Name, segments, err)
@@ -49,7 +49,7 @@ func (x *scene) damageFile(n *cluster.Node) (what string, err error) {
 
 // checkRepaired waits until a node votes in place of its damaged predecessor, and checks that
 // it reports the repair.
-func (x *scene) checkRepaired(n *cluster.Node, oldID string) {
+func (x *scene) checkRepaired(n *testbed.Node, oldID string) {
 	x.await("node "+n.Name+" votes under a new id, and the old one is removed", func() bool {
 		named := slices.DeleteFunc(x.members(), func(m client.Member) bool { return m.Name != n.Name })
 		return len(named) == 1 && named[0].Voter && fmt.Sprint(named[0].ID) != oldID

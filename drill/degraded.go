@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/drill/proxy"
-	"github.com/doozer-store/doozer/internal/strace"
+	"github.com/doozer-store/doozer/drill/strace"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // The worst conditions under which no write may fail, and the leader must stay.
@@ -128,7 +128,7 @@ func hung(w selector) step {
 	return func(x *scene) {
 		nodes := w(x)
 		disk.inject(these(nodes...))(x)
-		warns := func(n *cluster.Node) bool {
+		warns := func(n *testbed.Node) bool {
 			return strings.Contains(x.c.Status()[n.Name].Warning, "hangs")
 		}
 		// Without a majority, some nodes may get nothing to write, and notice nothing.

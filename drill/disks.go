@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/internal/strace"
+	"github.com/doozer-store/doozer/drill/strace"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // need checks a requirement that a drill has on the machine. It returns "" if the
@@ -63,7 +63,7 @@ func (b badDisk) inject(w selector) step {
 
 // checkDiskExit waits until a node exits because of its disk, and checks the reason
 // that it logged.
-func (x *scene) checkDiskExit(n *cluster.Node, words string) {
+func (x *scene) checkDiskExit(n *testbed.Node, words string) {
 	var err error
 	status := n.ExitStatus()
 	out := n.Output()
@@ -157,7 +157,7 @@ const tmpfsBytes = 160 << 20
 
 // mount mounts a small file system for each of the last nodes. It must be called
 // before they start.
-func (s *setting) mount(c *cluster.Cluster) {
+func (s *setting) mount(c *testbed.Cluster) {
 	nodes := c.Nodes()
 	for _, n := range nodes[len(nodes)-s.tmpfs:] {
 		err := os.MkdirAll(n.DataDir(), 0o755)
@@ -199,7 +199,7 @@ func full(x *scene) {
 // writesAgain waits until a node makes a new checkpoint or exits, and reports
 // whether it is running. A node that failed because of the full disk may still be
 // shutting down.
-func (x *scene) writesAgain(n *cluster.Node) bool {
+func (x *scene) writesAgain(n *testbed.Node) bool {
 	var before client.NodeStatus
 	x.await("node "+n.Name+" reports its status, or has exited", func() bool {
 		before = x.c.Status()[n.Name]

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -84,10 +84,10 @@ func moveAll(x *scene) {
 	one := nodes[x.r.IntN(len(nodes))]
 	for _, how := range []struct {
 		what   string
-		inform func(*cluster.Node)
+		inform func(*testbed.Node)
 	}{
-		{"--cluster has the new addresses", func(*cluster.Node) {}},
-		{"--join has " + one.Name + "'s address", func(n *cluster.Node) { n.FindBy(one) }},
+		{"--cluster has the new addresses", func(*testbed.Node) {}},
+		{"--join has " + one.Name + "'s address", func(n *testbed.Node) { n.FindBy(one) }},
 	} {
 		for _, n := range nodes {
 			x.markDown(n)
@@ -130,7 +130,7 @@ func comesBack(x *scene) {
 	x.await("the new "+dead.Name+" is a voter", func() bool {
 		return x.voters() == voters && len(x.members()) == len(x.c.Nodes())
 	})
-	for _, n := range []*cluster.Node{gone, dead} {
+	for _, n := range []*testbed.Node{gone, dead} {
 		x.addFault("return", nil, "the old %s returns", n.Name)
 		n.Start()
 		x.checkExit("the old "+n.Name, n.ExitStatus(), removedStatus, n.Output(), "removed|replaced")
@@ -143,7 +143,7 @@ const stayWrites = 3
 
 // staying is a group of callers and a watch that use only standbys.
 type staying struct {
-	standbys []*cluster.Node
+	standbys []*testbed.Node
 	callers  []*caller
 }
 
@@ -151,7 +151,7 @@ type staying struct {
 // continue when the leader dies, and when their standby hangs or dies. Their calls
 // and their watch pass the same checks as all others.
 func atStandbys(x *scene) {
-	s := &staying{standbys: []*cluster.Node{x.standby(spareName), x.standby(spareName + "2")}}
+	s := &staying{standbys: []*testbed.Node{x.standby(spareName), x.standby(spareName + "2")}}
 	open := func() *client.Client { return x.c.ClientOf(x.c.URI(s.standbys...) + "&stay=named") }
 	s.callers = []*caller{{c: open(), pause: callPause}, {c: open(), pause: callPause}, {c: open(), pause: sessionPause, session: true}}
 	for _, k := range s.callers {
@@ -159,7 +159,7 @@ func atStandbys(x *scene) {
 	}
 	x.watchers.startMirror(s.callers[0].c, "mirror at the standbys", x.seed)
 	s.check(x)
-	used := func(x *scene) []*cluster.Node { return []*cluster.Node{s.nodeOf(x, s.callers[0])} }
+	used := func(x *scene) []*testbed.Node { return []*testbed.Node{s.nodeOf(x, s.callers[0])} }
 	for _, fault := range []step{kill(theLeader), pause(used), kill(used)} {
 		fault(x)
 		s.check(x)
@@ -183,11 +183,11 @@ func (s *staying) check(x *scene) {
 }
 
 // nodeOf returns the node that the calls of k go to.
-func (s *staying) nodeOf(x *scene, k *caller) *cluster.Node {
+func (s *staying) nodeOf(x *scene, k *caller) *testbed.Node {
 	i := -1
 	x.await("a client at the standbys reaches a node", func() bool {
 		self, err := k.c.Self(x.ctx)
-		i = slices.IndexFunc(x.c.Nodes(), func(n *cluster.Node) bool { return n.Name == self.Name })
+		i = slices.IndexFunc(x.c.Nodes(), func(n *testbed.Node) bool { return n.Name == self.Name })
 		return err == nil && i >= 0
 	})
 	return x.c.Nodes()[i]

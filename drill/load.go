@@ -11,7 +11,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/check"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 const (
@@ -79,7 +79,7 @@ type caller struct {
 	written  atomic.Int64     // successful writes
 }
 
-func startLoad(c *cluster.Cluster, m *meter, r *rand.Rand, keep int64) *load {
+func startLoad(c *testbed.Cluster, m *meter, r *rand.Rand, keep int64) *load {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &load{history: check.NewHistory(), meter: m, keptRevs: keep, ctx: ctx, stop: cancel}
 	c.TB().Cleanup(func() { l.finish() })
@@ -161,7 +161,7 @@ func (k *caller) call() {
 	if op.Writes() {
 		op.ID = fmt.Sprintf("%d.%d", k.id, k.n)
 	}
-	op = cluster.Call(k.l.history, k.c, timeouts[k.r.IntN(len(timeouts))], op)
+	op = testbed.Call(k.l.history, k.c, timeouts[k.r.IntN(len(timeouts))], op)
 	k.l.record(op)
 	k.remember(op)
 	if op.Writes() && op.Outcome == check.OK {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -33,7 +33,7 @@ func (x *scene) members() []client.Member {
 }
 
 // idOf returns the id of a member. A name can be ambiguous after a replacement.
-func (x *scene) idOf(n *cluster.Node) string {
+func (x *scene) idOf(n *testbed.Node) string {
 	for _, m := range x.members() {
 		if m.Name == n.Name {
 			return strconv.FormatUint(m.ID, 10)
@@ -58,7 +58,7 @@ func (x *scene) voters() string {
 }
 
 // standby starts a new node and waits until it is ready and a standby.
-func (x *scene) standby(name string) *cluster.Node {
+func (x *scene) standby(name string) *testbed.Node {
 	n := x.c.Join(name)
 	x.addFault("join", nil, "%s joins", name)
 	n.WaitReady()
@@ -88,7 +88,7 @@ func (x *scene) requestChange(what string, req *doozerpb.WishRequest) {
 	})
 }
 
-func (x *scene) requestChangeAt(n *cluster.Node, req *doozerpb.WishRequest) error {
+func (x *scene) requestChangeAt(n *testbed.Node, req *doozerpb.WishRequest) error {
 	conn, err := dialNode(x.c, n.Listen())
 	if err != nil {
 		return err
@@ -160,7 +160,7 @@ func wipedMajority(x *scene) {
 }
 
 // waitFor waits until a node logs a message that matches words.
-func (x *scene) waitFor(n *cluster.Node, words string) {
+func (x *scene) waitFor(n *testbed.Node, words string) {
 	match := regexp.MustCompile(words)
 	x.await(fmt.Sprintf("node %s logs %q", n.Name, words), func() bool { return match.MatchString(n.Output()) })
 }

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/drill/check"
-	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -22,7 +22,7 @@ import (
 // clients.
 type observer struct {
 	name string
-	node *cluster.Node
+	node *testbed.Node
 	conn *grpc.ClientConn
 
 	mu        sync.Mutex
@@ -37,7 +37,7 @@ const (
 )
 
 // dialNode returns a connection to one address. It reconnects until it succeeds.
-func dialNode(c *cluster.Cluster, addr string) (*grpc.ClientConn, error) {
+func dialNode(c *testbed.Cluster, addr string) (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:///"+addr,
 		grpc.WithTransportCredentials(c.Credentials()), grpc.WithNoProxy(), grpc.WithIdleTimeout(0),
 		grpc.WithDisableServiceConfig(), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20)),
@@ -48,7 +48,7 @@ func dialNode(c *cluster.Cluster, addr string) (*grpc.ClientConn, error) {
 }
 
 // observe starts an observer of n. It runs until ctx is canceled.
-func observe(ctx context.Context, c *cluster.Cluster, n *cluster.Node, running *sync.WaitGroup) (*observer, error) {
+func observe(ctx context.Context, c *testbed.Cluster, n *testbed.Node, running *sync.WaitGroup) (*observer, error) {
 	conn, err := dialNode(c, n.Listen())
 	if err != nil {
 		return nil, err

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/drill/check"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // restored describes a restore during a run. All changes after rev were lost, and
@@ -17,7 +17,7 @@ import (
 // evidence: it subtracts offset from the revs of the restored store, treats lost
 // writes as failed, and drops reads that may have returned lost data.
 type restored struct {
-	first  *cluster.Node // node that was restored
+	first  *testbed.Node // node that was restored
 	epoch  uint64
 	rev    int64 // last rev that was kept
 	offset int64 // difference between new and old revs

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 const (
@@ -56,7 +56,7 @@ func Conduct(ctx context.Context, o Options) (*Report, error) {
 
 // series holds the state of one call to Conduct.
 //
-// A run has one goroutine that executes the drill (cluster.RunSolo), and one for each
+// A run has one goroutine that executes the drill (testbed.RunSolo), and one for each
 // caller, watcher and observer. They all stop before the run ends. Another goroutine
 // takes samples and calls Progress and Finished. Conduct waits for it.
 type series struct {
@@ -241,7 +241,7 @@ func (g *series) attempt(ctx context.Context, d Drill, seed uint64, try int, dir
 		return t.run, err
 	}
 	defer g.meter.setDrill("", false)
-	err := cluster.RunSolo(d.Name, dir, g.logf, func(tb cluster.TB) { t.execute(ctx, tb, dir) })
+	err := testbed.RunSolo(d.Name, dir, g.logf, func(tb testbed.TB) { t.execute(ctx, tb, dir) })
 	c := Check{Name: "processes", OK: err == nil, Detail: "no node exited unexpectedly or panicked, and all nodes are running again"}
 	if err != nil {
 		c.Detail = err.Error()

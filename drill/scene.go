@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // step injects one fault. It runs on the run's goroutine.
@@ -34,7 +34,7 @@ type setting struct {
 // the run's goroutine uses it.
 type scene struct {
 	ctx      context.Context
-	c        *cluster.Cluster
+	c        *testbed.Cluster
 	r        *rand.Rand
 	seed     uint64
 	o        *setting
@@ -56,7 +56,7 @@ type scene struct {
 	cut           map[[2]string]bool
 	clientsCutOff bool
 	// lastLeader is the result of the last call to leader.
-	lastLeader *cluster.Node
+	lastLeader *testbed.Node
 	// restored is set after the cluster was restored from a backup or recovered
 	// from one node.
 	restored *restored
@@ -140,7 +140,7 @@ func (x *scene) waitRandom(most time.Duration) { x.wait(time.Duration(x.r.Int64N
 const leaderWait = 3 * time.Second
 
 // leader returns the current leader, or a random node if there is no leader.
-func (x *scene) leader() *cluster.Node {
+func (x *scene) leader() *testbed.Node {
 	x.lastLeader = x.c.LeaderWithin(leaderWait)
 	if x.lastLeader != nil {
 		return x.lastLeader
@@ -151,7 +151,7 @@ func (x *scene) leader() *cluster.Node {
 
 // label returns the name of n, and whether it was the leader at the last call to
 // leader.
-func (x *scene) label(n *cluster.Node) string {
+func (x *scene) label(n *testbed.Node) string {
 	if n == x.lastLeader {
 		return n.Name + " (leader)"
 	}
@@ -159,16 +159,16 @@ func (x *scene) label(n *cluster.Node) string {
 }
 
 // follower returns a random node that is not the leader.
-func (x *scene) follower() *cluster.Node {
+func (x *scene) follower() *testbed.Node {
 	o := x.c.Others(x.leader())
 	return o[x.r.IntN(len(o))]
 }
 
 // randomNodes returns n nodes in random order. They may include the leader.
-func (x *scene) randomNodes(n int) []*cluster.Node {
+func (x *scene) randomNodes(n int) []*testbed.Node {
 	x.leader()
 	all := x.c.Nodes()
-	var out []*cluster.Node
+	var out []*testbed.Node
 	for _, i := range x.r.Perm(len(all))[:n] {
 		out = append(out, all[i])
 	}
@@ -192,8 +192,8 @@ func (x *scene) mustServe() bool {
 
 // connectedTo returns n and the running nodes to which it has a path. A link counts
 // only if both directions work, as TCP requires.
-func (x *scene) connectedTo(n *cluster.Node) []*cluster.Node {
-	found := []*cluster.Node{n}
+func (x *scene) connectedTo(n *testbed.Node) []*testbed.Node {
+	found := []*testbed.Node{n}
 	for i := 0; i < len(found); i++ {
 		from := found[i].Name
 		for _, to := range x.c.Nodes() {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/drill/check"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // directions returns the number of one-way connections that s cuts between n nodes.
@@ -203,7 +203,7 @@ func TestServes(t *testing.T) {
 		"star of three":         {3, star(nil, 3), nil, true},
 		"star of five":          {5, star(nil, 5), nil, true},
 	} {
-		x := &scene{c: cluster.Named(c.nodes), down: map[string]bool{}, cut: map[[2]string]bool{}}
+		x := &scene{c: testbed.Named(c.nodes), down: map[string]bool{}, cut: map[[2]string]bool{}}
 		nodes := x.c.Nodes()
 		for i, n := range nodes {
 			for j, m := range nodes {

@@ -8,32 +8,32 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // refusedStatus is the exit status of doozerd when it refuses to serve.
 const refusedStatus = 2
 
 // selector returns the nodes that a step affects.
-type selector func(*scene) []*cluster.Node
+type selector func(*scene) []*testbed.Node
 
 // these selects the given nodes.
-func these(nodes ...*cluster.Node) selector {
-	return func(*scene) []*cluster.Node { return nodes }
+func these(nodes ...*testbed.Node) selector {
+	return func(*scene) []*testbed.Node { return nodes }
 }
 
-func theLeader(x *scene) []*cluster.Node { return []*cluster.Node{x.leader()} }
+func theLeader(x *scene) []*testbed.Node { return []*testbed.Node{x.leader()} }
 
-func aFollower(x *scene) []*cluster.Node { return []*cluster.Node{x.follower()} }
+func aFollower(x *scene) []*testbed.Node { return []*testbed.Node{x.follower()} }
 
-func anyNode(x *scene) []*cluster.Node { return x.randomNodes(1) }
+func anyNode(x *scene) []*testbed.Node { return x.randomNodes(1) }
 
-func aMajority(x *scene) []*cluster.Node { return x.randomNodes(x.majority()) }
+func aMajority(x *scene) []*testbed.Node { return x.randomNodes(x.majority()) }
 
 // aMinority returns the leader and as many followers as the cluster can lose with
 // it.
-func aMinority(x *scene) []*cluster.Node {
-	all := []*cluster.Node{x.leader()}
+func aMinority(x *scene) []*testbed.Node {
+	all := []*testbed.Node{x.leader()}
 	others := x.c.Others(all[0])
 	for _, i := range x.r.Perm(len(others))[:len(others)/2-1] {
 		all = append(all, others[i])
@@ -41,11 +41,11 @@ func aMinority(x *scene) []*cluster.Node {
 	return all
 }
 
-func everyNode(x *scene) []*cluster.Node { x.leader(); return x.c.Nodes() }
+func everyNode(x *scene) []*testbed.Node { x.leader(); return x.c.Nodes() }
 
 // leaderLast returns all nodes. Faults begin one after another and end in reverse order,
 // so the leader never has the fault alone, which would be a reason to give way.
-func leaderLast(x *scene) []*cluster.Node {
+func leaderLast(x *scene) []*testbed.Node {
 	leader := x.leader()
 	return append(x.c.Others(leader), leader)
 }
@@ -83,7 +83,7 @@ func terminate(w selector) step {
 }
 
 // checkTerminated checks the exit status of a node after SIGTERM.
-func (x *scene) checkTerminated(n *cluster.Node, status int) {
+func (x *scene) checkTerminated(n *testbed.Node, status int) {
 	var err error
 	if status != 0 {
 		err = fmt.Errorf("node %s exited with status %d after SIGTERM:\n%s", n.Name, status, n.Tail(20))
@@ -103,11 +103,11 @@ func pause(w selector) step {
 }
 
 // markDown records that n can't serve.
-func (x *scene) markDown(n *cluster.Node) { x.down[n.Name] = true }
+func (x *scene) markDown(n *testbed.Node) { x.down[n.Name] = true }
 
 // notDown returns the nodes that are not marked as down.
-func notDown(x *scene, nodes []*cluster.Node) []*cluster.Node {
-	return slices.DeleteFunc(slices.Clone(nodes), func(n *cluster.Node) bool { return x.down[n.Name] })
+func notDown(x *scene, nodes []*testbed.Node) []*testbed.Node {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n *testbed.Node) bool { return x.down[n.Name] })
 }
 
 // rolling restarts one node after another with SIGTERM, as the manual says.

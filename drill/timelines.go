@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // restoreEverywhere restores one backup on every machine, and starts all nodes at
@@ -32,7 +32,7 @@ func recoverTwice(x *scene) {
 	x.killAll()
 	var all []*restored
 	for i, n := range nodes[:2] {
-		others := append([]*cluster.Node{nodes[1-i]}, nodes[2:]...)
+		others := append([]*testbed.Node{nodes[1-i]}, nodes[2:]...)
 		lost := names(others[len(others)-x.majority():])
 		all = append(all, x.createHistory(n, sure, "recover", "--data-dir", n.AsideDir(), "--into", n.DataDir(), "--lost", strings.Join(lost, ",")))
 	}
@@ -76,8 +76,8 @@ func (x *scene) destroy() (file string, sure time.Duration) {
 
 // startRivals starts the first nodes of several timelines at the same time, and
 // returns the serving node. The others must exit, and name it as the node to join.
-func (x *scene) startRivals(all []*restored) *cluster.Node {
-	var nodes []*cluster.Node
+func (x *scene) startRivals(all []*restored) *testbed.Node {
+	var nodes []*testbed.Node
 	for _, r := range all {
 		nodes = append(nodes, r.first)
 	}
@@ -85,8 +85,8 @@ func (x *scene) startRivals(all []*restored) *cluster.Node {
 	for _, n := range nodes {
 		n.Start()
 	}
-	running := func() []*cluster.Node {
-		return slices.DeleteFunc(slices.Clone(nodes), func(n *cluster.Node) bool { return !n.Running() })
+	running := func() []*testbed.Node {
+		return slices.DeleteFunc(slices.Clone(nodes), func(n *testbed.Node) bool { return !n.Running() })
 	}
 	x.await("all nodes but one exit", func() bool { return len(running()) <= 1 })
 	if len(running()) == 0 {
@@ -95,7 +95,7 @@ func (x *scene) startRivals(all []*restored) *cluster.Node {
 	first := running()[0]
 	first.WaitReady()
 	r := all[slices.Index(nodes, first)]
-	var others []*cluster.Node
+	var others []*testbed.Node
 	for _, o := range all {
 		if o == r {
 			continue
@@ -113,7 +113,7 @@ func (x *scene) startRivals(all []*restored) *cluster.Node {
 // checkExcluded starts old nodes that a newer timeline has excluded: once while the
 // first node of that timeline runs, and once while it is down. They must exit each
 // time.
-func (x *scene) checkExcluded(first *cluster.Node, old []*cluster.Node) {
+func (x *scene) checkExcluded(first *testbed.Node, old []*testbed.Node) {
 	start := func(when string) {
 		for _, n := range old {
 			n.Start()
@@ -151,7 +151,7 @@ func lostMajority(x *scene) {
 	x.joinAgain(first)
 }
 
-func names(nodes []*cluster.Node) []string {
+func names(nodes []*testbed.Node) []string {
 	var all []string
 	for _, n := range nodes {
 		all = append(all, n.Name)
@@ -161,13 +161,13 @@ func names(nodes []*cluster.Node) []string {
 
 // awaitStored waits until the given nodes have all changes that callers have seen
 // so far. It returns the time up to which that is true.
-func (x *scene) awaitStored(nodes []*cluster.Node) time.Duration {
+func (x *scene) awaitStored(nodes []*testbed.Node) time.Duration {
 	sure := x.load.history.Now()
 	rev, err := x.c.Client().Rev(x.ctx)
 	x.noError(err)
 	x.await(fmt.Sprintf("the remaining nodes have rev %d", rev), func() bool {
 		all := x.c.Status()
-		return !slices.ContainsFunc(nodes, func(n *cluster.Node) bool { return all[n.Name].Rev < rev })
+		return !slices.ContainsFunc(nodes, func(n *testbed.Node) bool { return all[n.Name].Rev < rev })
 	})
 	return sure
 }
@@ -175,8 +175,8 @@ func (x *scene) awaitStored(nodes []*cluster.Node) time.Duration {
 var logEnd = regexp.MustCompile(`ends at term (\d+), index (\d+)`)
 
 // longestLog returns the node whose log ends last, according to 'doozerd recover'.
-func (x *scene) longestLog(nodes []*cluster.Node) *cluster.Node {
-	var best *cluster.Node
+func (x *scene) longestLog(nodes []*testbed.Node) *testbed.Node {
+	var best *testbed.Node
 	var term, index int64
 	for _, n := range nodes {
 		_, out, err := x.c.RunOnce([]string{"recover", "--data-dir", n.AsideDir()}, n.LogPath()+".end")

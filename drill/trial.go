@@ -15,7 +15,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/check"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 const (
@@ -38,7 +38,7 @@ type trial struct {
 }
 
 // execute starts a cluster, runs the drill on it and checks the results.
-func (t *trial) execute(ctx context.Context, tb cluster.TB, dir string) {
+func (t *trial) execute(ctx context.Context, tb testbed.TB, dir string) {
 	r := rand.New(rand.NewPCG(t.run.Seed, nextSeed(t.run.Seed)))
 	o := randomSetting(r)
 	o.newer, o.older, o.binary = t.o.Binary, t.o.Old, t.o.Binary
@@ -47,14 +47,14 @@ func (t *trial) execute(ctx context.Context, tb cluster.TB, dir string) {
 	}
 	o.history = widenHistory(o.history, t.try)
 	t.logf("%s: %d nodes, seed %d, history %d, checkpoints every %d bytes", t.drill.Name, t.o.Nodes, t.run.Seed, o.history, o.checkpoint)
-	start := cluster.Options{
+	start := testbed.Options{
 		Binary: o.binary, Nodes: t.o.Nodes, Dir: dir, Proxy: true, ClientProxy: true, Keys: t.o.Keys,
 		History: o.history, CheckpointBytes: o.checkpoint, LoseReply: o.replies.lose, BeforeStart: o.mount, Args: o.args,
 	}
 	if t.o.Keys {
 		start.LoseReply = nil // it can't read encrypted replies
 	}
-	c := cluster.Start(tb, start)
+	c := testbed.Start(tb, start)
 	watching, cancel := context.WithCancel(context.Background())
 	var observing sync.WaitGroup
 	tb.Cleanup(func() { cancel(); observing.Wait() })
@@ -254,14 +254,14 @@ func newest(watched []recording) int64 {
 
 // stateOf reads the files and the history of one node, up to rev. The limit is
 // necessary because the cluster may still write below /ctl.
-func stateOf(c *cluster.Cluster, cl *client.Client, rev int64) (files, window []check.Event) {
+func stateOf(c *testbed.Cluster, cl *client.Client, rev int64) (files, window []check.Event) {
 	ctx, cancel := context.WithTimeout(context.Background(), hangLimit)
 	defer cancel()
 	for f, err := range cl.Walk(ctx, everything, client.Local(), client.AtRev(rev)) {
 		if err != nil {
 			c.TB().Fatalf("read the files of a node: %v", err)
 		}
-		files = append(files, cluster.FileOf(f))
+		files = append(files, testbed.FileOf(f))
 	}
 	window, err := historyOf(ctx, cl, rev)
 	for errors.Is(err, client.ErrTooLate) { // such a write has removed the oldest rev
@@ -283,7 +283,7 @@ func historyOf(ctx context.Context, cl *client.Client, rev int64) (window []chec
 		if err != nil {
 			return nil, err
 		}
-		window = append(window, cluster.EventOf(ev))
+		window = append(window, testbed.EventOf(ev))
 	}
 	return window, nil
 }

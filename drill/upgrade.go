@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/drill/check"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 const upgradeName = "upgrade"
@@ -52,7 +52,7 @@ func upgrade(x *scene) {
 }
 
 // replace stops a node and starts another program with its data.
-func (x *scene) replace(n *cluster.Node, bin, version string) {
+func (x *scene) replace(n *testbed.Node, bin, version string) {
 	x.c.WaitMayStop()
 	x.leader()
 	x.addFault("replace", nil, "%s switches to the %s doozerd", x.label(n), version)

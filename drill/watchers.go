@@ -14,8 +14,8 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/check"
-	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -55,8 +55,8 @@ type recording struct {
 // watchers runs watches that start at various revs, at one node after another.
 type watchers struct {
 	load  *load
-	c     *cluster.Cluster
-	nodes []*cluster.Node
+	c     *testbed.Cluster
+	nodes []*testbed.Node
 	libs  []*client.Client // one client for each node; the client prefers that node
 
 	ctx     context.Context
@@ -70,7 +70,7 @@ type watchers struct {
 	recs []recording // guarded by mu
 }
 
-func startWatchers(c *cluster.Cluster, l *load, r *rand.Rand) (*watchers, error) {
+func startWatchers(c *testbed.Cluster, l *load, r *rand.Rand) (*watchers, error) {
 	w := &watchers{load: l, c: c, nodes: c.Nodes()}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	c.TB().Cleanup(w.stop)
@@ -110,7 +110,7 @@ func startWatchers(c *cluster.Cluster, l *load, r *rand.Rand) (*watchers, error)
 
 // libOf returns a client that prefers n. n may have joined after the watchers
 // started.
-func (w *watchers) libOf(n *cluster.Node) *client.Client {
+func (w *watchers) libOf(n *testbed.Node) *client.Client {
 	if i := slices.Index(w.nodes, n); i >= 0 {
 		return w.libs[i]
 	}
@@ -321,7 +321,7 @@ func (w *watchers) record(r *rand.Rand, cl *client.Client, rec recording, opts [
 		var late *client.TooLateError
 		switch {
 		case err == nil:
-			rec.Items = append(rec.Items, check.Item{Event: cluster.EventOf(e), More: e.More})
+			rec.Items = append(rec.Items, check.Item{Event: testbed.EventOf(e), More: e.More})
 			continue
 		case errors.As(err, &late):
 			rec.TooLate = late.Oldest

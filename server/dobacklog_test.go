@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/sys/transfer"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
-	"github.com/doozer-store/doozer/internal/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/quota"

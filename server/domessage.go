@@ -4,7 +4,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/server/internal/nocopy"
+	"github.com/doozer-store/doozer/server/nocopy"
 	"github.com/doozer-store/doozer/server/wire"
 )
 

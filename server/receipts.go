@@ -4,7 +4,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
-	"github.com/doozer-store/doozer/internal/transfer"
+	"github.com/doozer-store/doozer/internal/sys/transfer"
 )
 
 // uploadReporter is implemented by the AuthInfo of connections to the client port.

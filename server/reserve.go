@@ -3,7 +3,7 @@ package server
 import (
 	"math"
 
-	"github.com/doozer-store/doozer/internal/livestate"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 	"github.com/doozer-store/doozer/store"
 )
 

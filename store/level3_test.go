@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/internal/format/etcdfile"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 

@@ -10,12 +10,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
+	"github.com/doozer-store/doozer/redis/redistest"
 )
 
 // The faults of a source, as testdata/pod/faulty causes them.

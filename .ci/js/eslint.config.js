@@ -21,11 +21,11 @@ export default defineConfig([
     languageOptions: { globals: globals['shared-node-browser'] },
   },
   {
-    files: ['server/page/files/**'],
+    files: ['server/webui/files/**'],
     languageOptions: { globals: globals.browser },
   },
   {
-    files: ['clients/js/testing.cjs', 'clients/js/test/**', 'test/**', 'cmd/doozer/internal/life/**'],
+    files: ['clients/js/testing.cjs', 'clients/js/test/**', 'test/**', 'cmd/doozer/test/life/**'],
     languageOptions: { globals: globals.node },
   },
   {

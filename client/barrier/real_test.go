@@ -10,8 +10,8 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/internal/testutil/child"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
+	"github.com/doozer-store/doozer/test/child"
 )
 
 func TestMain(m *testing.M) { child.Main(m, map[string]func(){"program": program}) }

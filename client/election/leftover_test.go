@@ -13,9 +13,9 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/httpsession"
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
-	"github.com/doozer-store/doozer/client/session/web"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
@@ -94,7 +94,7 @@ func TestDeadLeaveNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		stays := paths(st)
-		go web.Sweep(t.Context(), st.Client(), func() bool { return true })
+		go httpsession.Sweep(t.Context(), st.Client(), func() bool { return true })
 		for range 3 {
 			p := sessiontest.Start(t, st)
 			occupy(t, p)
@@ -123,7 +123,7 @@ func TestKilledAnywhere(t *testing.T) {
 			}
 			stays := paths(st)
 			ctx, cancel := context.WithCancel(t.Context())
-			go web.Sweep(t.Context(), st.Client(), func() bool { return true })
+			go httpsession.Sweep(t.Context(), st.Client(), func() bool { return true })
 			var dead sync.WaitGroup
 			for step := range 24 {
 				c := st.Client()

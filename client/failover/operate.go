@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/failover/internal/agentsession"
+	"github.com/doozer-store/doozer/client/failover/agentsession"
 	"github.com/doozer-store/doozer/client/session"
 )
 

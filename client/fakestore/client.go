@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // callLimit limits calls whose context has no deadline, like the default timeout of

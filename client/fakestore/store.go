@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/internal/livestate"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 	"github.com/doozer-store/doozer/store"
 )
 

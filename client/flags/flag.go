@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/internal/owned"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // Flag is a setting of type T.

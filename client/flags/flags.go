@@ -19,7 +19,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/saved"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // ErrBadName means that the name is not valid for a flag or a group. A valid name

@@ -7,7 +7,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
-	"github.com/doozer-store/doozer/internal/livestate"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
 // State is the state of a job.

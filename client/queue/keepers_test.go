@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/client/session/httpsession"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
-	"github.com/doozer-store/doozer/client/session/web"
 	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
@@ -17,7 +17,7 @@ const longIdle = 5 * time.Minute
 // keeper's lock or waited for it. The next worker starts a new keeper.
 func TestIdleKeeperEnds(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		go web.Sweep(t.Context(), st.Client(), func() bool { return true })
+		go httpsession.Sweep(t.Context(), st.Client(), func() bool { return true })
 		q := open(t, st.Client())
 		workers := []*sessiontest.Program{sessiontest.Start(t, st), sessiontest.Start(t, st)}
 		for range 2 {

@@ -14,7 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
-	"github.com/doozer-store/doozer/internal/livestate"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
 const (

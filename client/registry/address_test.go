@@ -10,7 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
-	"github.com/doozer-store/doozer/internal/instance"
+	"github.com/doozer-store/doozer/internal/format/instance"
 )
 
 // The tests of the Python and JavaScript clients use the same addresses.

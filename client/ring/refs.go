@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // update is a message to run. It contains the state of a file, an error of a watch,

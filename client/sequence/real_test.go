@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/internal/testutil/child"
+	"github.com/doozer-store/doozer/test/child"
 )
 
 func TestMain(m *testing.M) { child.Main(m, map[string]func(){"program": program}) }

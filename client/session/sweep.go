@@ -11,13 +11,13 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
-	"github.com/doozer-store/doozer/internal/livestate"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/format/livestate"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // If an owner dies without closing its session, clients that wait for what it holds
 // end the session; see expiry.go. Sweeps end the sessions that no client waits for, and
-// delete what they have left behind. The cluster's leader sweeps (web.Sweep), and so do
+// delete what they have left behind. The cluster's leader sweeps (httpsession.Sweep), and so do
 // sessions that use services, barriers or flags.
 
 // AfterSweep makes the session sweep periodically until it is closed. After each Sweep

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 	"github.com/doozer-store/doozer/store"
 )
@@ -19,11 +19,11 @@ import (
 // bulkBench runs the real doozer against a new node.
 type bulkBench struct {
 	*testing.B
-	node *cluster.Cluster
+	node *testbed.Cluster
 }
 
 func newBulkBench(b *testing.B) bulkBench {
-	return bulkBench{b, cluster.Start(b, cluster.Options{Binary: programs.Doozerd(b), Nodes: 1})}
+	return bulkBench{b, testbed.Start(b, testbed.Options{Binary: programs.Doozerd(b), Nodes: 1})}
 }
 
 // measure runs a command line, and reports its processor time as name.

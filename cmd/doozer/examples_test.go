@@ -18,7 +18,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/output"
@@ -101,7 +101,7 @@ func examplesOf(cmd *cobra.Command) []string {
 }
 
 // fillTo writes until the store is at rev.
-func fillTo(t *testing.T, c *cluster.Cluster, rev int64) {
+func fillTo(t *testing.T, c *testbed.Cluster, rev int64) {
 	t.Helper()
 	db, err := client.Open(t.Context(), c.URI())
 	if err != nil {
@@ -126,7 +126,7 @@ type shell struct {
 // installed are the programs that the examples run. Each logs that it was called.
 var installed = []string{"service", "run-nightly", "make-config", "backup.sh", "scheduler", "server", "send-report", "send", "start", "migrate", "nginx"}
 
-func newShell(t *testing.T, c *cluster.Cluster) *shell {
+func newShell(t *testing.T, c *testbed.Cluster) *shell {
 	t.Helper()
 	sh := &shell{t: t, dir: t.TempDir()}
 	bin := filepath.Join(sh.dir, "bin")
@@ -493,7 +493,7 @@ func TestRealExamples(t *testing.T) {
 }
 
 // run runs one line in dir.
-func (e example) run(t *testing.T, c *cluster.Cluster, dir, line string) {
+func (e example) run(t *testing.T, c *testbed.Cluster, dir, line string) {
 	t.Helper()
 	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
-	"github.com/doozer-store/doozer/internal/man"
+	"github.com/doozer-store/doozer/cmd/internal/man"
 )
 
 // addMan adds the verb man, which 'make dist' runs to write the manual pages.

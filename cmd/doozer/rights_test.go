@@ -17,7 +17,7 @@ import (
 	"github.com/doozer-store/doozer/client/flags"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 )
 
@@ -179,7 +179,7 @@ type rightsTest struct {
 
 // startOthers starts the programs that some verbs list or wait for. They use the name
 // "held".
-func (r *rightsTest) startOthers(c *cluster.Cluster) {
+func (r *rightsTest) startOthers(c *testbed.Cluster) {
 	clitest.Step{Line: "lock --keep held", Stdout: `\d+\n`}.Check(r.t, program, r.admin)
 	program.Start(r.t, r.admin, "once", "--every", "1000h", "held", "--", "true")
 	program.Start(r.t, r.admin, "registry", "join", "held", "h:1", "--", "sleep", "1000")

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
-	"github.com/doozer-store/doozer/internal/memnet"
+	"github.com/doozer-store/doozer/internal/sys/memnet"
 )
 
 var update = flag.Bool("update", false, "write the output of the commands to testdata/*.txt")

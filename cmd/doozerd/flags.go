@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/doozer-store/doozer/internal/duration"
-	"github.com/doozer-store/doozer/internal/flaghelp"
-	"github.com/doozer-store/doozer/internal/size"
+	"github.com/doozer-store/doozer/cmd/internal/flaghelp"
+	"github.com/doozer-store/doozer/internal/format/duration"
+	"github.com/doozer-store/doozer/internal/format/size"
 	"github.com/doozer-store/doozer/server/boot"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/doozer-store/doozer/internal/man"
+	"github.com/doozer-store/doozer/cmd/internal/man"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/doozer-store/doozer/internal/man"
+	"github.com/doozer-store/doozer/cmd/internal/man"
 )
 
 // addMan adds the command man, which 'make dist' runs to write the manual pages.

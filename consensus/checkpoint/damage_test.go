@@ -13,7 +13,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/doozer-store/doozer/internal/records"
+	"github.com/doozer-store/doozer/internal/format/records"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 

@@ -6,8 +6,8 @@ import (
 	"io/fs"
 	"runtime/debug"
 
-	"github.com/doozer-store/doozer/internal/records"
-	"github.com/doozer-store/doozer/internal/wholefile"
+	"github.com/doozer-store/doozer/internal/format/records"
+	"github.com/doozer-store/doozer/internal/sys/wholefile"
 )
 
 // ErrInUse means that another process has the database open.

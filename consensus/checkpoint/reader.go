@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/doozer-store/doozer/internal/records"
+	"github.com/doozer-store/doozer/internal/format/records"
 )
 
 // Reader decodes the stream of an Export. It validates all input.

@@ -11,7 +11,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/doozer-store/doozer/internal/wholefile"
+	"github.com/doozer-store/doozer/internal/sys/wholefile"
 	"go.etcd.io/bbolt"
 )
 

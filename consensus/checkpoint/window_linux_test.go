@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/doozer-store/doozer/internal/wholefile"
+	"github.com/doozer-store/doozer/internal/sys/wholefile"
 )
 
 // TestColdFile counts the reads of a file of 8 MiB, or 2,048 pages of the kernel, that is not cached.

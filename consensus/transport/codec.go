@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/doozer-store/doozer/internal/frame"
+	"github.com/doozer-store/doozer/internal/format/frame"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 

@@ -4,7 +4,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 

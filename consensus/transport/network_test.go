@@ -4,7 +4,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/doozer-store/doozer/internal/memnet"
+	"github.com/doozer-store/doozer/internal/sys/memnet"
 )
 
 // network is the in-memory network of the tests, which use different addresses and

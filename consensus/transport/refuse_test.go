@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
-	"github.com/doozer-store/doozer/internal/repeatlog"
+	"github.com/doozer-store/doozer/internal/sys/repeatlog"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/proto/peerpb"

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/doozer-store/doozer/internal/frame"
+	"github.com/doozer-store/doozer/internal/format/frame"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 

@@ -12,9 +12,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
-	"github.com/doozer-store/doozer/internal/names"
-	"github.com/doozer-store/doozer/internal/repeatlog"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/names"
+	"github.com/doozer-store/doozer/internal/sys/repeatlog"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 

@@ -3,7 +3,7 @@ package wal
 import (
 	"os"
 
-	"github.com/doozer-store/doozer/internal/wholefile"
+	"github.com/doozer-store/doozer/internal/sys/wholefile"
 )
 
 // FS is the file system that stores the log. Names are full paths. Package faultfs

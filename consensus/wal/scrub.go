@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/doozer-store/doozer/internal/wholefile"
+	"github.com/doozer-store/doozer/internal/sys/wholefile"
 )
 
 // Scrub reads all segments from the disk, not from the kernel's cache, and checks them. It

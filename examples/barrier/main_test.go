@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/doozer-store/doozer/internal/testutil/child"
+	"github.com/doozer-store/doozer/test/child"
 )
 
 func TestMain(m *testing.M) { child.Main(m, map[string]func(){"main": main}) }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/flags"
-	"github.com/doozer-store/doozer/internal/testutil/child"
+	"github.com/doozer-store/doozer/test/child"
 )
 
 func TestMain(m *testing.M) { child.Main(m, map[string]func(){"main": main}) }

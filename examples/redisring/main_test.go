@@ -12,8 +12,8 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/redis/redistest"
 )
 
 // appoint writes the register of a group as the group's agents would.

@@ -4,7 +4,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/doozer-store/doozer/internal/testutil/child"
+	"github.com/doozer-store/doozer/test/child"
 )
 
 func TestMain(m *testing.M) { child.Main(m, map[string]func(){"main": main}) }

@@ -16,7 +16,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/doozer-store/doozer/internal/usertext"
+	"github.com/doozer-store/doozer/internal/format/usertext"
 )
 
 // Renew replaces the keys of the named nodes in their files in dir. Without names,

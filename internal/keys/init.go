@@ -19,7 +19,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/wholefile"
+	"github.com/doozer-store/doozer/internal/sys/wholefile"
 )
 
 // Member describes a node of a new cluster.

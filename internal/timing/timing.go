@@ -19,7 +19,7 @@
 // worst case, the leader hangs just before it would acknowledge a heartbeat, and the
 // election begins only when the client has left it:
 //
-//	pipe.MaxSilence + Election <= Outage
+//	MaxSilence + Election <= Outage
 //	Outage = Lasts - Term - (Interval + Jitter + 2*Delay + Retry)
 //
 // TestSafetyInequality and TestSurvivalInequality in package session check them.
@@ -28,6 +28,9 @@
 package timing
 
 import "time"
+
+// MaxSilence is the longest time for which a client waits for a silent node.
+const MaxSilence = 2 * time.Second
 
 // Election is the longest election that a holder with the default TTL must survive.
 const Election = 3 * time.Second

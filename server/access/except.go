@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/doozer-store/doozer/internal/exception"
+	"github.com/doozer-store/doozer/internal/format/exception"
 	"github.com/doozer-store/doozer/store"
 )
 

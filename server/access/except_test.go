@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/internal/format/etcdfile"
 	"github.com/doozer-store/doozer/store"
 )
 

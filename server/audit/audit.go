@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/repeatlog"
+	"github.com/doozer-store/doozer/internal/sys/repeatlog"
 	"github.com/doozer-store/doozer/store"
 )
 

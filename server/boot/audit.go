@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 	"github.com/doozer-store/doozer/server/audit"
 	"github.com/doozer-store/doozer/store"
 )

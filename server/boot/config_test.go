@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/internal/format/etcdfile"
 )
 
 func TestPrepare(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/server/address"
-	"github.com/doozer-store/doozer/server/internal/etcd"
-	"github.com/doozer-store/doozer/server/internal/ports"
+	"github.com/doozer-store/doozer/server/etcd"
+	"github.com/doozer-store/doozer/server/ports"
 )
 
 // listenEtcd opens the port for programs that were written for etcd, and chooses the address

@@ -11,7 +11,7 @@ import (
 	"github.com/doozer-store/doozer/consensus/wal"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/server/datadir"
-	"github.com/doozer-store/doozer/server/internal/membership"
+	"github.com/doozer-store/doozer/server/membership"
 	"github.com/doozer-store/doozer/store"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/ctl"
-	"github.com/doozer-store/doozer/server/internal/membership"
+	"github.com/doozer-store/doozer/server/membership"
 	"github.com/doozer-store/doozer/store"
 )
 

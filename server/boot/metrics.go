@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/doozer-store/doozer/internal/logqueue"
+	"github.com/doozer-store/doozer/internal/sys/logqueue"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
 )

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/backoff"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/backoff"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/store"

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 
 	"github.com/doozer-store/doozer/consensus/checkpoint"
-	"github.com/doozer-store/doozer/internal/memnet"
+	"github.com/doozer-store/doozer/internal/sys/memnet"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/restore"

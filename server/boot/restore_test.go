@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/internal/format/etcdfile"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/datadir"

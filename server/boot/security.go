@@ -12,7 +12,7 @@ import (
 	"github.com/doozer-store/doozer/server"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/address"
-	"github.com/doozer-store/doozer/server/internal/membership"
+	"github.com/doozer-store/doozer/server/membership"
 )
 
 // security identifies the callers of a node, and the node to others. It changes only

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/livestate"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/store"

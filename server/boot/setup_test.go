@@ -14,11 +14,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/internal/memory"
+	"github.com/doozer-store/doozer/internal/sys/memory"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/ctl"
-	"github.com/doozer-store/doozer/server/internal/membership"
+	"github.com/doozer-store/doozer/server/membership"
 	"github.com/doozer-store/doozer/store"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/doozer-store/doozer/internal/nodefiles"
-	"github.com/doozer-store/doozer/internal/wholefile"
+	"github.com/doozer-store/doozer/internal/sys/wholefile"
 	"github.com/doozer-store/doozer/server/address"
+	"github.com/doozer-store/doozer/server/nodefiles"
 )
 
 // CheckPath returns an error if the value of a flag was mangled by a shell or a

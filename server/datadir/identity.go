@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/doozer-store/doozer/server/address"
-	"github.com/doozer-store/doozer/server/history"
+	"github.com/doozer-store/doozer/server/timeline"
 )
 
 // IdentityFormat is the version of the data directory's layout. First members have
@@ -47,7 +47,7 @@ type Identity struct {
 	// joined later. Members is then empty.
 	First []uint64 `json:",omitempty"`
 	// Origin is set for the first node after a restore or recovery.
-	Origin *history.Origin `json:",omitempty"`
+	Origin *timeline.Origin `json:",omitempty"`
 	// Aside is set for a node that has rejoined in place of a damaged one. It is the name
 	// of the directory with the damaged files.
 	Aside string `json:",omitempty"`

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/doozer-store/doozer/internal/wholefile"
+	"github.com/doozer-store/doozer/internal/sys/wholefile"
 )
 
 // Files are the small files of a running node. The node has their content in memory.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/transfer"
+	"github.com/doozer-store/doozer/internal/sys/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/doozer-store/doozer/internal/jsonsize"
-	"github.com/doozer-store/doozer/internal/txnjson"
-	"github.com/doozer-store/doozer/internal/usertext"
+	"github.com/doozer-store/doozer/internal/format/jsonsize"
+	"github.com/doozer-store/doozer/internal/format/txnjson"
+	"github.com/doozer-store/doozer/internal/format/usertext"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 

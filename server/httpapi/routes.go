@@ -105,7 +105,7 @@ func (r *route) matches(path string) bool {
 }
 
 // Sessions executes the requests for sessions, locks and services. The Service of
-// package client/session/web implements it. Its errors are gRPC errors.
+// package client/session/httpsession implements it. Its errors are gRPC errors.
 type Sessions interface {
 	Serve(ctx context.Context, method, path string, query url.Values, body []byte) (status int, response any, err error)
 }

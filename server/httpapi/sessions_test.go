@@ -13,7 +13,7 @@ import (
 )
 
 // sessions sends each request for sessions, locks and services. The tests of package
-// client/session/web check their meaning.
+// client/session/httpsession check their meaning.
 func (n *node) sessions() {
 	n.t.Helper()
 	_, body := n.request("POST", "/v1/sessions", "", `{"who":"test","ttl_ms":3600000}`)

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/transfer"
+	"github.com/doozer-store/doozer/internal/sys/transfer"
 )
 
 // WriteJSON calls write, which converts the message of r to JSON and writes it to client. It

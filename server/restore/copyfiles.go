@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/doozer-store/doozer/internal/wholefile"
+	"github.com/doozer-store/doozer/internal/sys/wholefile"
 	"github.com/doozer-store/doozer/server/datadir"
 )
 

@@ -3,8 +3,8 @@ package restore
 import (
 	"strconv"
 
-	"github.com/doozer-store/doozer/internal/etcdfile"
-	"github.com/doozer-store/doozer/internal/livestate"
+	"github.com/doozer-store/doozer/internal/format/etcdfile"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 	"github.com/doozer-store/doozer/store"
 )
 

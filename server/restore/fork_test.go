@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/backup/archive"
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/archive"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/simtime"

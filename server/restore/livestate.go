@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/livestate"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 	"github.com/doozer-store/doozer/store"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/internal/format/etcdfile"
 	"github.com/doozer-store/doozer/store"
 )
 

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/doozer-store/doozer/backup"
 	"github.com/doozer-store/doozer/consensus/checkpoint"
-	"github.com/doozer-store/doozer/internal/backup"
 	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/internal/nodefiles"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/datadir"
+	"github.com/doozer-store/doozer/server/nodefiles"
 	"github.com/doozer-store/doozer/store"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/doozer-store/doozer/client/archive"
-	"github.com/doozer-store/doozer/internal/backup"
+	"github.com/doozer-store/doozer/backup"
+	"github.com/doozer-store/doozer/backup/archive"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/store"
 )

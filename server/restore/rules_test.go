@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/client/archive"
+	"github.com/doozer-store/doozer/backup/archive"
 	"github.com/doozer-store/doozer/client/sequence"
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/doozertest"

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/client/archive"
+	"github.com/doozer-store/doozer/backup/archive"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/mishap"
 	"github.com/doozer-store/doozer/internal/testutil/need"

@@ -13,8 +13,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/doozer-store/doozer/backup/archive"
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/archive"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/internal/testutil/simtime"

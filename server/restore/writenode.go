@@ -18,7 +18,7 @@ import (
 	"github.com/doozer-store/doozer/consensus/wal"
 	"github.com/doozer-store/doozer/server/address"
 	"github.com/doozer-store/doozer/server/datadir"
-	"github.com/doozer-store/doozer/server/history"
+	"github.com/doozer-store/doozer/server/timeline"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -39,7 +39,7 @@ func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.
 		Risen: st.Raised(), History: st.Config().History,
 	}
 	out.Leases = fixEtcdKeys(st, id.Name)
-	meta, err := history.Begin(st, id.Name, id.Origin, time.Now().UnixNano())
+	meta, err := timeline.Begin(st, id.Name, id.Origin, time.Now().UnixNano())
 	if err != nil {
 		return nil, err
 	}

@@ -9,8 +9,8 @@ import (
 	"sync"
 
 	"github.com/doozer-store/doozer/consensus/checkpoint"
-	"github.com/doozer-store/doozer/internal/memory"
-	"github.com/doozer-store/doozer/internal/spool"
+	"github.com/doozer-store/doozer/internal/sys/memory"
+	"github.com/doozer-store/doozer/internal/sys/spool"
 	"github.com/doozer-store/doozer/store"
 )
 

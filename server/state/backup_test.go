@@ -16,7 +16,7 @@ import (
 	"weak"
 
 	"github.com/doozer-store/doozer/consensus"
-	"github.com/doozer-store/doozer/internal/spool"
+	"github.com/doozer-store/doozer/internal/sys/spool"
 	"github.com/doozer-store/doozer/store"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/consensus/checkpoint"
-	"github.com/doozer-store/doozer/internal/records"
+	"github.com/doozer-store/doozer/internal/format/records"
 	"github.com/doozer-store/doozer/store"
 )
 

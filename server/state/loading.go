@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/doozer-store/doozer/backup"
 	"github.com/doozer-store/doozer/consensus/checkpoint"
-	"github.com/doozer-store/doozer/internal/backup"
-	"github.com/doozer-store/doozer/internal/records"
+	"github.com/doozer-store/doozer/internal/format/records"
 	"github.com/doozer-store/doozer/store"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/doozer-store/doozer/internal/livestate"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 	"github.com/doozer-store/doozer/store"
 )
 

@@ -6,10 +6,10 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/doozer-store/doozer/backup"
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/consensus/checkpoint"
-	"github.com/doozer-store/doozer/internal/backup"
-	"github.com/doozer-store/doozer/internal/records"
+	"github.com/doozer-store/doozer/internal/format/records"
 	"github.com/doozer-store/doozer/store"
 )
 

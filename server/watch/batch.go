@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc/mem"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/server/internal/changes"
-	"github.com/doozer-store/doozer/server/internal/nocopy"
+	"github.com/doozer-store/doozer/server/changes"
+	"github.com/doozer-store/doozer/server/nocopy"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"

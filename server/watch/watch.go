@@ -8,7 +8,7 @@ import (
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
-	"github.com/doozer-store/doozer/server/internal/changes"
+	"github.com/doozer-store/doozer/server/changes"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/server/wire"

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/doozer-store/doozer/server/internal/nocopy"
+	"github.com/doozer-store/doozer/server/nocopy"
 )
 
 // codec is grpc's protobuf codec with two more types:

@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/doozer-store/doozer/internal/frame"
+	"github.com/doozer-store/doozer/internal/format/frame"
 	"github.com/doozer-store/doozer/store"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	"github.com/doozer-store/doozer/internal/etcdapi/mvccpb"
-	"github.com/doozer-store/doozer/internal/frame"
+	"github.com/doozer-store/doozer/internal/format/frame"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/store"
 )

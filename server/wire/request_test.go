@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/doozer-store/doozer/internal/frame"
+	"github.com/doozer-store/doozer/internal/format/frame"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protopath"

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // batchArg as the first argument makes the process run the batch on its standard input.
@@ -171,7 +171,7 @@ func (b *batch) run(ready barriers) error {
 	syscall.Sync() // pending writes of the previous batch must not slow this one down
 	if err := servers.start(bin, b.Dir, 3); err != nil {
 		for _, p := range servers.nodes() {
-			fmt.Fprintf(os.Stderr, "%s", cluster.Tail(p.log, 20))
+			fmt.Fprintf(os.Stderr, "%s", testbed.Tail(p.log, 20))
 		}
 		return err
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/drill/proxy"
-	"github.com/doozer-store/doozer/internal/strace"
+	"github.com/doozer-store/doozer/drill/strace"
 )
 
 // faultNodes is the number of servers that are measured under a condition.

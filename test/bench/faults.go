@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/version"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/doozer-store/doozer/internal/strace"
+	"github.com/doozer-store/doozer/drill/strace"
 )
 
 // faultsArg as the first argument selects the table of faults.

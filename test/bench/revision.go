@@ -57,7 +57,7 @@ func buildRevision(rev, dir string) error {
 		return err
 	}
 	bench := filepath.Join(src, "test", "bench")
-	for _, pkg := range []string{"test/bench", "drill/proxy", "internal/strace"} {
+	for _, pkg := range []string{"test/bench", "drill/proxy", "drill/strace"} {
 		from := os.DirFS(filepath.Join("../..", pkg))
 		to := filepath.Join(src, pkg)
 		if err := errors.Join(os.RemoveAll(to), os.CopyFS(to, from)); err != nil {

@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -135,7 +135,7 @@ func (a *actor) start() error {
 	t.Cleanup(func() {
 		a.control("kill")
 		if t.Failed() {
-			t.Logf("stderr of %s (%s):\n%s", a.name, a.driver.name, cluster.Tail(log.Name(), 40))
+			t.Logf("stderr of %s (%s):\n%s", a.name, a.driver.name, testbed.Tail(log.Name(), 40))
 		}
 	})
 	return nil

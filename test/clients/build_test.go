@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
@@ -17,11 +17,11 @@ func TestMain(m *testing.M) {
 
 // start starts a cluster. Programs that the test starts find it, and the program
 // doozer, through their environment.
-func start(t *testing.T, o cluster.Options) *cluster.Cluster {
+func start(t *testing.T, o testbed.Options) *testbed.Cluster {
 	t.Helper()
 	dir := programs.Dir(t)
 	o.Binary = filepath.Join(dir, "doozerd")
-	c := cluster.Start(t, o)
+	c := testbed.Start(t, o)
 	t.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
 	t.Setenv("DOOZER_URI", c.URI())
 	return c

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
@@ -61,7 +61,7 @@ func TestScenarios(t *testing.T) {
 
 // site is a cluster on which scenarios run.
 type site struct {
-	*cluster.Cluster
+	*testbed.Cluster
 	store    *client.Client
 	programs string // directory of the programs
 	dir      string // directory of the cluster's files
@@ -75,7 +75,7 @@ func startSite(t *testing.T, options fields) *site {
 	dir := programs.Dir(t)
 	programs.Path(t, "test/clients/godriver") // actors find it in dir
 	s := &site{programs: dir, dir: t.TempDir(), keys: options["keys"] != "", grows: options["grows"] != ""}
-	s.Cluster = cluster.Start(t, cluster.Options{
+	s.Cluster = testbed.Start(t, testbed.Options{
 		Binary: filepath.Join(dir, "doozerd"), Dir: s.dir, Keys: s.keys, NoStart: true, Proxy: options["links"] != "",
 		Nodes: options.number("nodes", 3), History: int64(options.number("history", 0)),
 	})
@@ -96,19 +96,19 @@ func startSite(t *testing.T, options fields) *site {
 }
 
 // startWithKey starts a node whose web port requires TLS, unless it is on loopback.
-func (s *site) startWithKey(t *testing.T, n *cluster.Node, loopback bool) {
+func (s *site) startWithKey(t *testing.T, n *testbed.Node, loopback bool) {
 	t.Helper()
 	web := n.WebAddr()
 	if !loopback {
 		_, port, _ := net.SplitHostPort(web)
 		web = ":" + port
 	}
-	p, err := cluster.StartProcess(n.LogPath(), filepath.Join(s.programs, "doozerd"), n.Args("--web", web)...)
+	p, err := testbed.StartProcess(n.LogPath(), filepath.Join(s.programs, "doozerd"), n.Args("--web", web)...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(p.Kill)
-	cluster.Eventually(t, cluster.StartLimit, "the node is ready", func() (bool, string) {
+	testbed.Eventually(t, testbed.StartLimit, "the node is ready", func() (bool, string) {
 		out, err := s.doozer("rev").CombinedOutput()
 		return err == nil, string(out) + n.Tail(5)
 	})

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // contest is a group of programs that take turns to increment a counter. Only their
@@ -135,7 +135,7 @@ func (c *contest) enter(name string, token int) error {
 // awaitTurns waits until every program has had n more turns.
 func (c *contest) awaitTurns(n int) (err error) {
 	goal := map[string]int{}
-	state, ok := cluster.Poll(cluster.RecoverLimit, func() (bool, string) {
+	state, ok := testbed.Poll(testbed.RecoverLimit, func() (bool, string) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		done := true

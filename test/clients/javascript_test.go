@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
@@ -112,7 +112,7 @@ func TestJavaScriptInBrowser(t *testing.T) {
 	defer cancel()
 	for result, err := range s.store.Watch(ctx, "/result", client.Snapshot()) {
 		if string(result.Value) != "ok" {
-			t.Errorf("the page reports %s, %v; Chromium's log:\n%s", result.Value, err, cluster.Tail(log, 30))
+			t.Errorf("the page reports %s, %v; Chromium's log:\n%s", result.Value, err, testbed.Tail(log, 30))
 		}
 		break
 	}

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/drill/proxy"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
 
@@ -29,7 +29,7 @@ func newLinks(t *testing.T, s *site) *links {
 }
 
 // add creates the links to a node.
-func (l *links) add(t *testing.T, n *cluster.Node) {
+func (l *links) add(t *testing.T, n *testbed.Node) {
 	link := func(target string) *proxy.Link {
 		// Not 127.0.0.1 where possible, so the address is in no certificate.
 		link, err := proxy.New(target, proxy.Options{Addr: loopback.Addr(t)})
@@ -102,7 +102,7 @@ func (l *links) step(verb string, args fields) (fields, error) {
 // that another run is starting has a copy of the old listener until it runs its program.
 func heal(k *proxy.Link) (err error) {
 	k.Heal()
-	cluster.Poll(patience, func() (bool, string) {
+	testbed.Poll(patience, func() (bool, string) {
 		err = k.There()
 		return !errors.Is(err, syscall.EADDRINUSE), ""
 	})

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -51,7 +51,7 @@ func newPython(t *testing.T) *python {
 
 // start starts a script. It writes the events of the test to the file "events", one
 // on each line.
-func (p *python) start(script string) *cluster.Process {
+func (p *python) start(script string) *testbed.Process {
 	p.t.Helper()
 	script = `import os, subprocess, time
 from pathlib import Path
@@ -64,7 +64,7 @@ def await_event(word):
     while word not in Path("events").read_text().split(): time.sleep(0.01)
 
 ` + script
-	proc, err := cluster.StartProcess(filepath.Join(p.dir, "log"), "sh", "-c", `cd "$1" && exec python3 -c "$2"`, "sh", p.dir, script)
+	proc, err := testbed.StartProcess(filepath.Join(p.dir, "log"), "sh", "-c", `cd "$1" && exec python3 -c "$2"`, "sh", p.dir, script)
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -89,9 +89,9 @@ func (p *python) await(want ...string) {
 // awaitThat waits until the events match a condition, and returns them.
 func (p *python) awaitThat(what string, match func(events []string) bool) (events []string) {
 	p.t.Helper()
-	cluster.Eventually(p.t, cluster.RecoverLimit, what, func() (bool, string) {
+	testbed.Eventually(p.t, testbed.RecoverLimit, what, func() (bool, string) {
 		events = p.events()
-		return match(events), strings.Join(events, ", ") + "\n" + cluster.Tail(filepath.Join(p.dir, "log"), 20)
+		return match(events), strings.Join(events, ", ") + "\n" + testbed.Tail(filepath.Join(p.dir, "log"), 20)
 	})
 	return events
 }
@@ -99,7 +99,7 @@ func (p *python) awaitThat(what string, match func(events []string) bool) (event
 // TestPythonCounts checks that the lock excludes other programs, and that its tokens
 // rise: two programs increment a number in a file, and no increment is lost.
 func TestPythonCounts(t *testing.T) {
-	start(t, cluster.Options{Nodes: 1})
+	start(t, testbed.Options{Nodes: 1})
 	p := newPython(t)
 	const programs, times = 2, 15
 	for range programs {
@@ -131,7 +131,7 @@ event("done")
 // TestPythonKilled checks that the next program gets the lock as soon as the holder
 // is killed, and not after the TTL.
 func TestPythonKilled(t *testing.T) {
-	start(t, cluster.Options{Nodes: 1})
+	start(t, testbed.Options{Nodes: 1})
 	p := newPython(t)
 	script := func(name string) string {
 		return `
@@ -156,7 +156,7 @@ with lock("x", "--ttl", "5m"):
 // before another program holds the lock, even if it does not react, and that its with
 // block then fails.
 func TestPythonLosesLock(t *testing.T) {
-	c := start(t, cluster.Options{Nodes: 1})
+	c := start(t, testbed.Options{Nodes: 1})
 	p := newPython(t)
 	p.start(`
 try:
@@ -187,7 +187,7 @@ with lock("x", "--ttl", "3s"):
 // TestPythonGivesUp checks the errors of a lock that was not acquired, and that an
 // interrupted program leaves the queue.
 func TestPythonGivesUp(t *testing.T) {
-	start(t, cluster.Options{Nodes: 1})
+	start(t, testbed.Options{Nodes: 1})
 	p := newPython(t)
 	p.start(`
 with lock("x"):
@@ -216,7 +216,7 @@ except KeyboardInterrupt:
 // awaitWaiters waits until n programs wait for locks.
 func awaitWaiters(t *testing.T, n int) {
 	t.Helper()
-	cluster.Eventually(t, cluster.RecoverLimit, strconv.Itoa(n)+" waiting programs", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, strconv.Itoa(n)+" waiting programs", func() (bool, string) {
 		out, _ := exec.Command("doozer", "locks").CombinedOutput()
 		return strings.Count(string(out), " waiting ") == n, string(out)
 	})
@@ -225,7 +225,7 @@ func awaitWaiters(t *testing.T, n int) {
 // TestShellScript checks the first line of a script that runs under a lock.
 func TestShellScript(t *testing.T) {
 	need.NoRace(t, "its programs run in other processes")
-	start(t, cluster.Options{Nodes: 1})
+	start(t, testbed.Options{Nodes: 1})
 	script := filepath.Join(t.TempDir(), "script")
 	code := lockCode(t, "docs/locks.md", "sh") + `doozer lock --wait 0 nightly -- true 2>/dev/null; echo "$? $# $2"` + "\n"
 	if err := os.WriteFile(script, []byte(code), 0o644); err != nil {

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
@@ -23,7 +23,7 @@ const rubyExample = "../../examples/ruby"
 
 // rubyRig runs examples/ruby and doozer against a cluster with keys.
 type rubyRig struct {
-	*cluster.Cluster
+	*testbed.Cluster
 	store *client.Client
 	stubs string // the directory of the generated code
 }
@@ -43,7 +43,7 @@ func TestRuby(t *testing.T) {
 		"killed holders":       rubyIsKilled,
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := cluster.Start(t, cluster.Options{Binary: programs.Doozerd(t), Nodes: 1, Keys: true})
+			c := testbed.Start(t, testbed.Options{Binary: programs.Doozerd(t), Nodes: 1, Keys: true})
 			test(t, &rubyRig{Cluster: c, store: c.Client(), stubs: stubs})
 		})
 	}

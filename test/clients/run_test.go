@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // patience bounds every wait. Only a hang exceeds it. Sessions last longer by default,
@@ -127,7 +127,7 @@ func (r *run) step(s step) {
 		return r.matches(got, s.want), got.String()
 	}
 	if s.poll {
-		cluster.Eventually(r.t, patience, s.source, try)
+		testbed.Eventually(r.t, patience, s.source, try)
 	} else if ok, state := try(); !ok {
 		r.t.Fatalf("%s\ngot %s", s.source, state)
 	}
@@ -183,7 +183,7 @@ func (r *run) nodeStep(subject, verb string) error {
 	}
 	nodes := r.site.Nodes()
 	if subject == "leader" {
-		nodes = []*cluster.Node{r.site.Leader()}
+		nodes = []*testbed.Node{r.site.Leader()}
 	} else if subject != "nodes" {
 		nodes = nodes[subject[len("node")]-'1':][:1]
 	}

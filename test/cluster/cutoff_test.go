@@ -10,7 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // TestWatchLeavesCutOffNode cuts a node off from its peers while clients still reach
@@ -32,7 +32,7 @@ func TestWatchLeavesCutOffNode(t *testing.T) {
 				if !tt.leader {
 					n = others(c, n)[0]
 				}
-				ctx := within(t, 4*cluster.RecoverLimit)
+				ctx := within(t, 4*testbed.RecoverLimit)
 				majority := pinned(c, others(c, n)[0])
 				mustSet(t, majority, "/line/a", "")
 				second := mustSet(t, majority, "/line/b", "")
@@ -58,7 +58,7 @@ func TestWatchLeavesCutOffNode(t *testing.T) {
 				awaited := make(chan error, 1)
 				go func() {
 					for {
-						a, err := free.Await(ctx, client.Await{Glob: "/line/*", Before: second, For: cluster.RecoverLimit})
+						a, err := free.Await(ctx, client.Await{Glob: "/line/*", Before: second, For: testbed.RecoverLimit})
 						if err != nil || a.Newest == nil {
 							awaited <- err
 							return

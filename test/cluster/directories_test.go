@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -22,7 +22,7 @@ type copies struct {
 func newCopies(t *testing.T) copies { return copies{t, t.TempDir()} }
 
 // save copies the directory of a stopped node.
-func (c copies) save(n *cluster.Node) {
+func (c copies) save(n *testbed.Node) {
 	c.t.Helper()
 	if err := os.CopyFS(filepath.Join(c.dir, n.Name), os.DirFS(n.DataDir())); err != nil {
 		c.t.Fatal(err)
@@ -30,7 +30,7 @@ func (c copies) save(n *cluster.Node) {
 }
 
 // restore replaces the directory of a stopped node with its copy.
-func (c copies) restore(n *cluster.Node) {
+func (c copies) restore(n *testbed.Node) {
 	c.t.Helper()
 	n.Wipe()
 	if err := os.CopyFS(n.DataDir(), os.DirFS(filepath.Join(c.dir, n.Name))); err != nil {
@@ -40,18 +40,18 @@ func (c copies) restore(n *cluster.Node) {
 
 // setDurable writes a file. Then it writes more, until every node has stored on
 // disk that the first write is committed.
-func setDurable(t *testing.T, c *cluster.Cluster, path, value string) {
+func setDurable(t *testing.T, c *testbed.Cluster, path, value string) {
 	t.Helper()
 	cl := c.Client()
 	mustSet(t, cl, path, value)
 	for range 5 {
-		c.WaitEqual(cluster.RecoverLimit) // a write succeeds without the slowest node
+		c.WaitEqual(testbed.RecoverLimit) // a write succeeds without the slowest node
 		mustSet(t, cl, "/more", value)
 	}
-	c.WaitEqual(cluster.RecoverLimit)
+	c.WaitEqual(testbed.RecoverLimit)
 }
 
-func startAll(c *cluster.Cluster) {
+func startAll(c *testbed.Cluster) {
 	for _, n := range c.Nodes() {
 		n.Start()
 	}
@@ -60,14 +60,14 @@ func startAll(c *cluster.Cluster) {
 	}
 }
 
-func stopAll(c *cluster.Cluster) {
+func stopAll(c *testbed.Cluster) {
 	for _, n := range c.Nodes() {
 		n.Term()
 	}
 }
 
 // killAll kills all nodes at the same time.
-func killAll(c *cluster.Cluster) {
+func killAll(c *testbed.Cluster) {
 	for _, n := range c.Nodes() {
 		n.Signal(syscall.SIGKILL)
 	}
@@ -77,9 +77,9 @@ func killAll(c *cluster.Cluster) {
 }
 
 // awaitLine waits until a node has logged a line that contains all words.
-func awaitLine(t *testing.T, n *cluster.Node, words ...string) {
+func awaitLine(t *testing.T, n *testbed.Node, words ...string) {
 	t.Helper()
-	cluster.Eventually(t, cluster.StartLimit, "node "+n.Name+" logs "+strings.Join(words, ", "), func() (bool, string) {
+	testbed.Eventually(t, testbed.StartLimit, "node "+n.Name+" logs "+strings.Join(words, ", "), func() (bool, string) {
 	lines:
 		for line := range strings.Lines(n.Output()) {
 			for _, w := range words {
@@ -98,11 +98,11 @@ func awaitLine(t *testing.T, n *cluster.Node, words ...string) {
 func TestFounding(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()
-	c := start(t, cluster.Options{NoStart: true})
+	c := start(t, testbed.Options{NoStart: true})
 	a, b, last := c.Node("a"), c.Node("b"), c.Node("c")
 	a.Start()
 	b.Start()
-	for _, n := range []*cluster.Node{a, b} {
+	for _, n := range []*testbed.Node{a, b} {
 		awaitLine(t, n, "waiting for the first members", "c at "+last.PeerListen())
 		if code, body := n.Web("/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(body, "missing: c at") {
 			t.Errorf("node %s: %d %s", n.Name, code, body)
@@ -122,7 +122,7 @@ func TestFounding(t *testing.T) {
 func TestOldCopy(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()
-	c := start(t, cluster.Options{})
+	c := start(t, testbed.Options{})
 	n := c.Others(c.Leader())[0]
 	old := newCopies(t)
 	n.Term()
@@ -146,7 +146,7 @@ func TestOldCopy(t *testing.T) {
 	newest.restore(n)
 	n.Restart()
 	mustSet(t, c.Client(), "/y", "1")
-	c.WaitEqual(cluster.RecoverLimit)
+	c.WaitEqual(testbed.RecoverLimit)
 }
 
 // TestRestoreOfAll checks that copies of all directories, made while all nodes were
@@ -155,7 +155,7 @@ func TestOldCopy(t *testing.T) {
 func TestRestoreOfAll(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()
-	c := start(t, cluster.Options{})
+	c := start(t, testbed.Options{})
 	mustSet(t, c.Client(), "/x", "kept")
 	stopAll(c)
 	backup := newCopies(t)
@@ -178,7 +178,7 @@ func TestRestoreOfAll(t *testing.T) {
 		startAll(c)
 		mustGet(t, c.Client(), "/after", life)
 	}
-	c.WaitEqual(cluster.RecoverLimit)
+	c.WaitEqual(testbed.RecoverLimit)
 }
 
 // TestCopiesOfSeveralMoments checks that copies made one after another are not a
@@ -187,7 +187,7 @@ func TestRestoreOfAll(t *testing.T) {
 func TestCopiesOfSeveralMoments(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()
-	c := start(t, cluster.Options{})
+	c := start(t, testbed.Options{})
 	backup := newCopies(t)
 	for i, n := range c.Nodes() {
 		setDurable(t, c, "/x", strings.Repeat("x", i))
@@ -216,7 +216,7 @@ func TestCopiesOfSeveralMoments(t *testing.T) {
 func TestForeignDirectory(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()
-	c, other := start(t, cluster.Options{}), start(t, cluster.Options{})
+	c, other := start(t, testbed.Options{}), start(t, testbed.Options{})
 	mustSet(t, c.Client(), "/x", "ours")
 	mustSet(t, other.Client(), "/x", "theirs")
 	stopAll(c)
@@ -250,7 +250,7 @@ func TestForeignDirectory(t *testing.T) {
 func TestEntriesThatTheLeaderLacks(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()
-	c := start(t, cluster.Options{})
+	c := start(t, testbed.Options{})
 	killAll(c)
 	a, b, kept := c.Node("a"), c.Node("b"), c.Node("c")
 	old := newCopies(t)
@@ -292,7 +292,7 @@ func TestEntriesThatTheLeaderLacks(t *testing.T) {
 }
 
 // troubleOf returns the problems of n that the other nodes report.
-func troubleOf(c *cluster.Cluster, n *cluster.Node) (trouble string) {
+func troubleOf(c *testbed.Cluster, n *testbed.Node) (trouble string) {
 	for _, s := range c.Status() {
 		for _, m := range s.Members {
 			if m.Name == n.Name {

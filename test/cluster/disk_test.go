@@ -6,16 +6,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // inject injects a fault into a system call of a running node until undo is called.
 // It skips the test if the machine doesn't support this.
-func inject(t *testing.T, n *cluster.Node, fault string) (undo func()) {
+func inject(t *testing.T, n *testbed.Node, fault string) (undo func()) {
 	t.Helper()
 	undo, err := n.Inject(fault)
-	if errors.Is(err, cluster.ErrNoInject) {
+	if errors.Is(err, testbed.ErrNoInject) {
 		need.Skip(t, err.Error())
 	} else if err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func TestStalledDisk(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()
 	const stall = 30 * time.Second
-	c := start(t, cluster.Options{})
+	c := start(t, testbed.Options{})
 	load := startLoad(loadOptions{writers: 8, clients: clients(c, 2)})
 	load.await(t, 200)
 	leader := c.Leader()
@@ -38,7 +38,7 @@ func TestStalledDisk(t *testing.T) {
 		undo = inject(t, leader, fmt.Sprintf("fdatasync:delay_enter=%d", stall.Microseconds()))
 		// Until another node leads, the other two nodes can still commit entries
 		// that the stalled leader sends them.
-		cluster.Eventually(t, stall, "another node leads", func() (bool, string) {
+		testbed.Eventually(t, stall, "another node leads", func() (bool, string) {
 			now := c.Leader()
 			return now != leader, "node " + now.Name + " leads"
 		})

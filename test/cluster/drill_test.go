@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/drill"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
@@ -33,8 +33,8 @@ var shortDrills = []struct {
 // cluster sizes and random seeds.
 func TestDrills(t *testing.T) {
 	bin := programs.Doozerd(t)
-	r := cluster.Rand(t)
-	if cluster.Long() {
+	r := testbed.Rand(t)
+	if testbed.Long() {
 		for _, d := range drill.Drills() {
 			if d.Name == "upgrade" {
 				continue // needs a program of another version; see TestUpgrade in test/release

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
@@ -28,7 +28,7 @@ func fill(t *testing.T, cl *client.Client, prefix string, size, paths int, total
 		go func() {
 			value := []byte(strings.Repeat("v", size))
 			for n := range each {
-				ctx, cancel := context.WithTimeout(context.Background(), cluster.RecoverLimit)
+				ctx, cancel := context.WithTimeout(context.Background(), testbed.RecoverLimit)
 				copy(value, fmt.Sprintf("%d.%d ", i, n))
 				_, err := cl.Set(ctx, fmt.Sprintf("%s/%d", prefix, (i*each+n)%paths), value)
 				cancel()
@@ -53,9 +53,9 @@ const outrun = 96 << 20
 // expectSnapshot waits until a node logs that it has installed a snapshot since its
 // last start. The message may appear shortly after the node serves the new data.
 // Without a snapshot, the test would not cover what it should.
-func expectSnapshot(t *testing.T, n *cluster.Node) {
+func expectSnapshot(t *testing.T, n *testbed.Node) {
 	t.Helper()
-	cluster.Eventually(t, cluster.RecoverLimit, "the slow follower logs a snapshot", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "the slow follower logs a snapshot", func() (bool, string) {
 		return strings.Contains(n.Output(), "snapshot installed"), n.Tail(20)
 	})
 }
@@ -66,7 +66,7 @@ func expectSnapshot(t *testing.T, n *cluster.Node) {
 func TestWatchAcrossSnapshot(t *testing.T) {
 	need.Tier(t, need.Long)
 	t.Parallel()
-	c := start(t, cluster.Options{CheckpointBytes: 1 << 20, History: history})
+	c := start(t, testbed.Options{CheckpointBytes: 1 << 20, History: history})
 	cl := c.Client()
 	slow := c.Others(c.Leader())[0]
 	local := c.ClientAt(slow)
@@ -75,7 +75,7 @@ func TestWatchAcrossSnapshot(t *testing.T) {
 	for i := range 20 {
 		mustSet(t, cl, "/before", fmt.Sprint(i))
 	}
-	cluster.Eventually(t, cluster.RecoverLimit, "the watcher has started", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "the watcher has started", func() (bool, string) {
 		n, rev := all.progress()
 		return n > 20, fmt.Sprintf("%d changes, rev %d, %v", n, rev, all.failure())
 	})
@@ -89,7 +89,7 @@ func TestWatchAcrossSnapshot(t *testing.T) {
 	all.verdict(t, log, 1)
 	one.verdict(t, log, 1)
 	expectSnapshot(t, slow)
-	c.WaitEqual(cluster.StartLimit)
+	c.WaitEqual(testbed.StartLimit)
 }
 
 // raw is a codec for messages that are already encoded.
@@ -106,7 +106,7 @@ var _ encoding.Codec = raw{}
 
 // stall opens a watch without the client library, reads its first message, and then
 // stops reading.
-func stall(t *testing.T, n *cluster.Node, glob string) {
+func stall(t *testing.T, n *testbed.Node, glob string) {
 	t.Helper()
 	conn, err := grpc.NewClient(n.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
@@ -145,7 +145,7 @@ func TestStalledWatcher(t *testing.T) {
 	// The node inherits this setting. With the default, garbage would be a large
 	// and random part of its memory.
 	t.Setenv("GOGC", "10")
-	c := start(t, cluster.Options{Nodes: 1, History: 200})
+	c := start(t, testbed.Options{Nodes: 1, History: 200})
 	n := c.Node("a")
 	cl := c.Client()
 	peak := func(prefix string) (most int64) {

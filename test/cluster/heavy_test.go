@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -29,7 +29,7 @@ import (
 
 // watchGlobs opens watches of different globs until the node rejects one.
 func (c heavyClient) watchGlobs(t *testing.T) {
-	ctx, cancel := context.WithCancel(within(t, cluster.RecoverLimit))
+	ctx, cancel := context.WithCancel(within(t, testbed.RecoverLimit))
 	t.Cleanup(cancel)
 	set, err := c.dial().Watches(ctx)
 	if err != nil {
@@ -128,7 +128,7 @@ func (c heavyClient) awaitUnread(t *testing.T, before string) {
 		_, err := api.Get(within(t, 300*time.Millisecond), &doozerpb.GetRequest{Path: largeFile})
 		return err
 	}
-	cluster.Eventually(t, cluster.RecoverLimit, "further responses wait", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "further responses wait", func() (bool, string) {
 		return get() != nil || c.refused() != before, "they arrive"
 	})
 }
@@ -136,7 +136,7 @@ func (c heavyClient) awaitUnread(t *testing.T, before string) {
 // refused returns the node's count of refusals because of a share.
 func (c heavyClient) refused() string {
 	var count string
-	cluster.Eventually(c.t, cluster.RecoverLimit, "the node has metrics", func() (bool, string) {
+	testbed.Eventually(c.t, testbed.RecoverLimit, "the node has metrics", func() (bool, string) {
 		code, body := c.n.Web("/metrics")
 		_, count, _ = strings.Cut(body, `doozer_refused_total{why="share"}`)
 		count, _, _ = strings.Cut(count, "\n")
@@ -154,7 +154,7 @@ func (c heavyClient) watchSnapshots(t *testing.T) {
 		for k := range 100 {
 			txn.Ops = append(txn.Ops, &doozerpb.Op{Path: fmt.Sprintf("/app/many/%d-%d", i, k)})
 		}
-		if _, err := api.Txn(within(t, cluster.RecoverLimit), txn); err != nil {
+		if _, err := api.Txn(within(t, testbed.RecoverLimit), txn); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -169,7 +169,7 @@ func (c heavyClient) watchAll(t *testing.T) {
 }
 
 func (c heavyClient) openWatches(t *testing.T, n uint64, req *doozerpb.WatchRequest) doozerpb.Doozer_WatchesClient {
-	set, err := c.dial().Watches(within(t, cluster.RecoverLimit))
+	set, err := c.dial().Watches(within(t, testbed.RecoverLimit))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -212,7 +212,7 @@ func (c heavyClient) awaitRevs(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	cluster.Eventually(t, cluster.RecoverLimit, "a read is rejected", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "a read is rejected", func() (bool, string) {
 		_, err := api.Get(within(t, 300*time.Millisecond), get)
 		return codeOf(err) == doozerpb.Code_OVERLOADED, fmt.Sprint(err)
 	})
@@ -237,7 +237,7 @@ func (c heavyClient) flood(t *testing.T) {
 			}
 		})
 	}
-	cluster.Eventually(t, cluster.RecoverLimit, "more than the share was sent", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "more than the share was sent", func() (bool, string) {
 		return sent.Load() > 200, fmt.Sprint(sent.Load(), " MiB")
 	})
 }
@@ -246,8 +246,8 @@ func (c heavyClient) flood(t *testing.T) {
 func (c heavyClient) exceedRate(t *testing.T) {
 	c.name = "slow"
 	api := c.dial()
-	cluster.Eventually(t, cluster.RecoverLimit, "a request is rejected", func() (bool, string) {
-		_, err := api.Rev(within(t, cluster.RecoverLimit), &doozerpb.RevRequest{})
+	testbed.Eventually(t, testbed.RecoverLimit, "a request is rejected", func() (bool, string) {
+		_, err := api.Rev(within(t, testbed.RecoverLimit), &doozerpb.RevRequest{})
 		return codeOf(err) == doozerpb.Code_OVERLOADED, fmt.Sprint(err)
 	})
 }
@@ -264,7 +264,7 @@ func (c heavyClient) holdBackups(t *testing.T) {
 			t.Fatalf("a backup: %v, want %v", err, want)
 		}
 	}
-	if err := c.admin.Backup(within(t, cluster.RecoverLimit), io.Discard); err != nil {
+	if err := c.admin.Backup(within(t, testbed.RecoverLimit), io.Discard); err != nil {
 		t.Errorf("the backup of another client: %v", err)
 	}
 }
@@ -277,7 +277,7 @@ func fillDir(dir string) func(heavyClient, *testing.T) {
 		api := c.dial()
 		for i := range 1000 {
 			set := &doozerpb.SetRequest{Path: fmt.Sprintf("/app/fill/%d-%d", len(dir), i), Value: make([]byte, 128<<10)}
-			if _, err := api.Set(within(t, cluster.RecoverLimit), set); codeOf(err) == doozerpb.Code_TOO_LARGE {
+			if _, err := api.Set(within(t, testbed.RecoverLimit), set); codeOf(err) == doozerpb.Code_TOO_LARGE {
 				return
 			} else if err != nil {
 				t.Fatal(err)
@@ -291,7 +291,7 @@ func fillDir(dir string) func(heavyClient, *testing.T) {
 func (c heavyClient) rewrite(t *testing.T) {
 	rev := mustSet(t, c.admin, "/other/kept", "first")
 	mustSet(t, c.admin, "/other/kept", "second")
-	st, err := c.dial().Do(within(t, cluster.RecoverLimit))
+	st, err := c.dial().Do(within(t, testbed.RecoverLimit))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -314,7 +314,7 @@ func (c heavyClient) sendAsStranger(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 30 {
 		wg.Go(func() {
-			if _, err := api.Set(within(t, cluster.RecoverLimit), set); status.Code(err) != codes.Unavailable {
+			if _, err := api.Set(within(t, testbed.RecoverLimit), set); status.Code(err) != codes.Unavailable {
 				t.Errorf("the connection was not closed: %v", err)
 			}
 		})
@@ -335,7 +335,7 @@ func (c heavyClient) sendAtOnce(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 128 {
 		wg.Go(func() { // the node rejects the value, if it receives all of it
-			_ = conn.Invoke(within(t, cluster.RecoverLimit), doozerpb.Doozer_Set_FullMethodName, set, new(doozerpb.SetResponse), codec)
+			_ = conn.Invoke(within(t, testbed.RecoverLimit), doozerpb.Doozer_Set_FullMethodName, set, new(doozerpb.SetResponse), codec)
 		})
 	}
 	wg.Wait()
@@ -353,7 +353,7 @@ func (sharedBytes) Marshal(v any) (mem.BufferSlice, error) {
 
 // holdRequests starts more small HTTP writes than the share, and finishes none.
 func (c heavyClient) holdRequests(t *testing.T) {
-	cluster.Eventually(t, cluster.RecoverLimit, "a request is rejected", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "a request is rejected", func() (bool, string) {
 		for range 500 {
 			c.send("PUT /v1/files/app/a HTTP/1.1\n%s\nContent-Length: 2\n\nx")
 		}
@@ -386,7 +386,7 @@ func (c heavyClient) watchOverHTTP(t *testing.T) {
 	for range 4400 {
 		c.send("GET /v1/watch?glob=/app/** HTTP/1.1\n%s\n\n")
 	}
-	cluster.Eventually(t, cluster.RecoverLimit, "a watch is rejected", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "a watch is rejected", func() (bool, string) {
 		return c.rejected("GET /v1/watch?glob=/app/** HTTP/1.1\n%s\n\n")
 	})
 }

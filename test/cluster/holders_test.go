@@ -13,7 +13,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
@@ -21,12 +21,12 @@ import (
 // nodeFaults are the ways to lose a node. Each returns the function that heals it.
 var nodeFaults = []struct {
 	name   string
-	inject func(*cluster.Cluster, *cluster.Node) (heal func())
+	inject func(*testbed.Cluster, *testbed.Node) (heal func())
 }{
-	{"killed", func(_ *cluster.Cluster, n *cluster.Node) func() { n.Kill(); return n.Start }},
-	{"frozen", func(_ *cluster.Cluster, n *cluster.Node) func() { n.Pause(); return n.Resume }},
+	{"killed", func(_ *testbed.Cluster, n *testbed.Node) func() { n.Kill(); return n.Start }},
+	{"frozen", func(_ *testbed.Cluster, n *testbed.Node) func() { n.Pause(); return n.Resume }},
 	// Clients still reach the node, so they must notice that it is of no use.
-	{"cut off", func(c *cluster.Cluster, n *cluster.Node) func() { c.Cut(n, c.Others(n)...); return c.Heal }},
+	{"cut off", func(c *testbed.Cluster, n *testbed.Node) func() { c.Cut(n, c.Others(n)...); return c.Heal }},
 }
 
 // TestDrillCommands checks that commands with the default TTL keep running while a
@@ -37,7 +37,7 @@ var nodeFaults = []struct {
 func TestDrillCommands(t *testing.T) {
 	need.Tier(t, need.All)
 	// Only founders have links that can be cut, so two of them become the standbys.
-	c := start(t, cluster.Options{Nodes: 5, Proxy: true, Args: []string{"--swap-after", "10m"}})
+	c := start(t, testbed.Options{Nodes: 5, Proxy: true, Args: []string{"--swap-after", "10m"}})
 	h := newHolders(t, c)
 	followers, standbys := h.shrink()
 
@@ -53,11 +53,11 @@ func TestDrillCommands(t *testing.T) {
 	// A holder that leaves one node of its pair stays at the other, which fails next.
 	for _, role := range []struct {
 		name string
-		node func(turn int) *cluster.Node
+		node func(turn int) *testbed.Node
 	}{
-		{"a standby", func(turn int) *cluster.Node { return standbys[turn%2] }},
-		{"a follower", func(turn int) *cluster.Node { return followers[turn%2] }},
-		{"the leader", func(int) *cluster.Node { return c.Leader() }},
+		{"a standby", func(turn int) *testbed.Node { return standbys[turn%2] }},
+		{"a follower", func(turn int) *testbed.Node { return followers[turn%2] }},
+		{"the leader", func(int) *testbed.Node { return c.Leader() }},
 	} {
 		for turn, fault := range nodeFaults {
 			n := role.node(turn)
@@ -80,15 +80,15 @@ func TestDrillCommands(t *testing.T) {
 // holders are processes of doozer that each run a command.
 type holders struct {
 	t         *testing.T
-	c         *cluster.Cluster
+	c         *testbed.Cluster
 	store     *client.Client
 	bin, dir  string
-	processes map[string]*cluster.Process // by name
+	processes map[string]*testbed.Process // by name
 }
 
-func newHolders(t *testing.T, c *cluster.Cluster) *holders {
+func newHolders(t *testing.T, c *testbed.Cluster) *holders {
 	bin := programs.Doozer(t)
-	return &holders{t: t, c: c, store: c.Client(), bin: bin, dir: t.TempDir(), processes: map[string]*cluster.Process{}}
+	return &holders{t: t, c: c, store: c.Client(), bin: bin, dir: t.TempDir(), processes: map[string]*testbed.Process{}}
 }
 
 // run runs doozer, which must succeed.
@@ -100,9 +100,9 @@ func (h *holders) run(uri string, args ...string) {
 }
 
 // shrink reduces the voters to three, and returns the nodes other than the leader.
-func (h *holders) shrink() (followers, standbys []*cluster.Node) {
+func (h *holders) shrink() (followers, standbys []*testbed.Node) {
 	h.run(h.c.URI(), "cluster", "size", "3")
-	cluster.Eventually(h.t, cluster.RecoverLimit, "there are two standbys", func() (bool, string) {
+	testbed.Eventually(h.t, testbed.RecoverLimit, "there are two standbys", func() (bool, string) {
 		leader := h.c.Leader()
 		followers, standbys = nil, nil
 		members := h.c.Status()[leader.Name].Members
@@ -125,23 +125,23 @@ const holderScript = `trap 'echo stopped >>"$0"; exit' TERM; echo started >>"$0"
 // start starts a verb of doozer, and waits until its command runs.
 func (h *holders) start(name, uri string, verb ...string) {
 	args := slices.Concat([]string{"-a", uri}, verb, []string{"--", "sh", "-c", holderScript, filepath.Join(h.dir, name)})
-	p, err := cluster.StartProcess(h.logOf(name), h.bin, args...)
+	p, err := testbed.StartProcess(h.logOf(name), h.bin, args...)
 	if err != nil {
 		h.t.Fatal(err)
 	}
 	h.t.Cleanup(func() {
 		_ = p.Signal(syscall.SIGKILL) // the guard then stops the command
-		cluster.Poll(cluster.RecoverLimit, func() (bool, string) { return !strings.HasSuffix(h.events(name), "started"), "" })
+		testbed.Poll(testbed.RecoverLimit, func() (bool, string) { return !strings.HasSuffix(h.events(name), "started"), "" })
 	})
 	h.processes[name] = p
-	cluster.Eventually(h.t, cluster.RecoverLimit, "the command of "+name+" runs", func() (bool, string) {
-		return h.events(name) == "started", cluster.Tail(h.logOf(name), 5)
+	testbed.Eventually(h.t, testbed.RecoverLimit, "the command of "+name+" runs", func() (bool, string) {
+		return h.events(name) == "started", testbed.Tail(h.logOf(name), 5)
 	})
 }
 
 // startAt starts lock and elect with stay=named and a pair of nodes. They begin at the
 // first, because the second is down meanwhile.
-func (h *holders) startAt(role string, pair []*cluster.Node) {
+func (h *holders) startAt(role string, pair []*testbed.Node) {
 	pair[1].Kill()
 	for _, verb := range []string{"lock", "elect"} {
 		name := verb + "-at-" + role
@@ -161,7 +161,7 @@ func (h *holders) events(name string) string {
 // sessions returns the revs of all session files by path.
 func (h *holders) sessions(cl *client.Client) map[string]int64 {
 	revs := map[string]int64{}
-	for f, err := range cl.Walk(within(h.t, cluster.RecoverLimit), session.Dir+"/*") {
+	for f, err := range cl.Walk(within(h.t, testbed.RecoverLimit), session.Dir+"/*") {
 		if err != nil {
 			h.t.Fatal(err)
 		}
@@ -177,11 +177,11 @@ func (h *holders) awaitHeartbeats(what string, cl *client.Client, before map[str
 	if len(before) != len(h.processes) {
 		h.t.Fatalf("%s: %d sessions of %d holders", what, len(before), len(h.processes))
 	}
-	cluster.Eventually(h.t, cluster.RecoverLimit, what+", and all sessions are renewed", func() (bool, string) {
+	testbed.Eventually(h.t, testbed.RecoverLimit, what+", and all sessions are renewed", func() (bool, string) {
 		now := h.sessions(cl)
 		for name, p := range h.processes {
 			if events := h.events(name); events != "started" || !p.Running() {
-				h.t.Errorf("%s: the command of %s: %s\n%s", what, name, events, cluster.Tail(h.logOf(name), 5))
+				h.t.Errorf("%s: the command of %s: %s\n%s", what, name, events, testbed.Tail(h.logOf(name), 5))
 			}
 		}
 		if h.t.Failed() {

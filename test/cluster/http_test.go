@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -59,7 +59,7 @@ func TestHTTPDocument(t *testing.T) {
 	t.Parallel()
 	need.Program(t, "curl")
 	need.Program(t, "jq")
-	c := start(t, cluster.Options{Nodes: 1})
+	c := start(t, testbed.Options{Nodes: 1})
 	n := c.Nodes()[0]
 	shell := exec.Command("bash")
 	shell.Dir = t.TempDir()
@@ -128,10 +128,10 @@ func TestHTTPDocument(t *testing.T) {
 func TestHTTPWatchOverKilledNode(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()
-	c := start(t, cluster.Options{})
+	c := start(t, testbed.Options{})
 	const writes, perKill = 300, 100
 	revs := make(chan int64, writes) // changes that the watch has received
-	ctx := within(t, 4*cluster.RecoverLimit)
+	ctx := within(t, 4*testbed.RecoverLimit)
 	first := make(chan struct{})
 	streams := 0
 	go func() {
@@ -200,8 +200,8 @@ func TestHTTPWatchOverKilledNode(t *testing.T) {
 func TestHTTPTagOfAnotherNode(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()
-	c := start(t, cluster.Options{})
-	ctx := within(t, 2*cluster.RecoverLimit)
+	c := start(t, testbed.Options{})
+	ctx := within(t, 2*testbed.RecoverLimit)
 	tag := "*"
 	mustSet(t, c.Client(), "/x", "")
 	for i := range 300 {
@@ -224,7 +224,7 @@ func TestHTTPTagOfAnotherNode(t *testing.T) {
 // does not respond, the follower must report soon that the progress is unknown.
 func TestHTTPStatusOfMembers(t *testing.T) {
 	need.Tier(t, need.All)
-	c := start(t, cluster.Options{})
+	c := start(t, testbed.Options{})
 	leader := c.Leader()
 	last := mustSet(t, c.Client(), "/x", "1")
 	type member struct {
@@ -237,8 +237,8 @@ func TestHTTPStatusOfMembers(t *testing.T) {
 		LastIndex uint64 `json:"last_index"`
 		Members   []member
 	}
-	ask := func(n *cluster.Node) (s status, body string) {
-		r, err := (&http.Client{Timeout: cluster.RecoverLimit}).Get("http://" + n.WebAddr() + "/v1/status")
+	ask := func(n *testbed.Node) (s status, body string) {
+		r, err := (&http.Client{Timeout: testbed.RecoverLimit}).Get("http://" + n.WebAddr() + "/v1/status")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -253,7 +253,7 @@ func TestHTTPStatusOfMembers(t *testing.T) {
 		return s, string(text)
 	}
 	for _, n := range c.Nodes() {
-		cluster.Eventually(t, cluster.RecoverLimit, n.Name+" reports that all members are up to date", func() (bool, string) {
+		testbed.Eventually(t, testbed.RecoverLimit, n.Name+" reports that all members are up to date", func() (bool, string) {
 			s, body := ask(n)
 			all := s.Rev >= last && len(s.Members) == 3
 			for _, m := range s.Members {
@@ -264,7 +264,7 @@ func TestHTTPStatusOfMembers(t *testing.T) {
 	}
 	follower, third := c.Others(leader)[0], c.Others(leader)[1]
 	third.Pause()
-	cluster.Eventually(t, cluster.RecoverLimit, "a follower reports a silent node", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "a follower reports a silent node", func() (bool, string) {
 		s, body := ask(follower)
 		i := slices.IndexFunc(s.Members, func(m member) bool { return m.Name == third.Name })
 		return s.Members[i].SilentMs > 1000, body
@@ -278,7 +278,7 @@ func TestHTTPStatusOfMembers(t *testing.T) {
 	if len(s.Members) != 3 {
 		t.Error(body)
 	}
-	cluster.Eventually(t, cluster.RecoverLimit, "the progress is unknown without a leader", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "the progress is unknown without a leader", func() (bool, string) {
 		s, body := ask(follower)
 		return !slices.ContainsFunc(s.Members, func(m member) bool { return m.Match != 0 }), body
 	})

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 	"github.com/doozer-store/doozer/store"
 )
@@ -15,7 +15,7 @@ import (
 // BenchmarkLargestTxn measures how long the largest transaction delays the calls of another
 // client, and counts the elections that it causes.
 func BenchmarkLargestTxn(b *testing.B) {
-	c := cluster.Start(b, cluster.Options{Binary: programs.Doozerd(b)})
+	c := testbed.Start(b, testbed.Options{Binary: programs.Doozerd(b)})
 	leader := c.Leader()
 	term := c.Status()[leader.Name].Term
 	writer, other := c.Client(), c.Client()

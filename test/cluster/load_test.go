@@ -11,7 +11,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/check"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // loadOptions configures the writers of a load.
@@ -19,7 +19,7 @@ type loadOptions struct {
 	writers   int // number of writers, which share the clients
 	clients   []*client.Client
 	valueSize int           // minimum size of values
-	timeout   time.Duration // timeout of each call; 0 means cluster.RecoverLimit
+	timeout   time.Duration // timeout of each call; 0 means testbed.RecoverLimit
 	pause     time.Duration // after each call
 }
 
@@ -39,7 +39,7 @@ type load struct {
 
 func startLoad(o loadOptions) *load {
 	if o.timeout == 0 {
-		o.timeout = cluster.RecoverLimit
+		o.timeout = testbed.RecoverLimit
 	}
 	l := &load{loadOptions: o, history: check.NewHistory()}
 	for i := range o.writers {
@@ -65,7 +65,7 @@ func (l *load) write(id int, cl *client.Client) {
 			op.Kind = check.Write
 			op.Path = fmt.Sprintf("%s/u/%d/%d", loadDir, id, n)
 		}
-		op = cluster.Call(l.history, cl, l.timeout, op)
+		op = testbed.Call(l.history, cl, l.timeout, op)
 		if op.Path == own {
 			rev = op.Rev
 			lost = op.Outcome != check.OK
@@ -89,7 +89,7 @@ func (l *load) stop() []check.Op {
 func (l *load) await(t *testing.T, more int64) {
 	t.Helper()
 	target := l.written.Load() + more
-	cluster.Eventually(t, cluster.RecoverLimit, fmt.Sprintf("%d more writes succeed", more), func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, fmt.Sprintf("%d more writes succeed", more), func() (bool, string) {
 		n := l.written.Load()
 		return n >= target, fmt.Sprintf("%d of %d", n, target)
 	})
@@ -111,7 +111,7 @@ func (l *load) gap(t *testing.T, enough int64, inject func()) time.Duration {
 const readLimit = 2 * time.Minute
 
 // logOf returns all changes of all paths since the first rev.
-func logOf(c *cluster.Cluster, cl *client.Client) []check.Event {
+func logOf(c *testbed.Cluster, cl *client.Client) []check.Event {
 	c.TB().Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), readLimit)
 	defer cancel()
@@ -120,13 +120,13 @@ func logOf(c *cluster.Cluster, cl *client.Client) []check.Event {
 		if err != nil {
 			c.TB().Fatalf("log: %v", err)
 		}
-		log = append(log, cluster.EventOf(e))
+		log = append(log, testbed.EventOf(e))
 	}
 	return log
 }
 
 // filesOf returns the files that match glob.
-func filesOf(c *cluster.Cluster, cl *client.Client, glob string) []check.Event {
+func filesOf(c *testbed.Cluster, cl *client.Client, glob string) []check.Event {
 	c.TB().Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), readLimit)
 	defer cancel()
@@ -135,7 +135,7 @@ func filesOf(c *cluster.Cluster, cl *client.Client, glob string) []check.Event {
 		if err != nil {
 			c.TB().Fatalf("walk %s: %v", glob, err)
 		}
-		files = append(files, cluster.FileOf(f))
+		files = append(files, testbed.FileOf(f))
 	}
 	return files
 }
@@ -144,7 +144,7 @@ func filesOf(c *cluster.Cluster, cl *client.Client, glob string) []check.Event {
 // once, and must match the outcome that its caller received. The log must be
 // consistent with real time, and the files with the log. All running nodes must
 // have the same data. verify returns the log.
-func verify(c *cluster.Cluster, cl *client.Client, dir string, ops []check.Op) []check.Event {
+func verify(c *testbed.Cluster, cl *client.Client, dir string, ops []check.Op) []check.Event {
 	t := c.TB()
 	t.Helper()
 	log := logOf(c, cl)
@@ -161,7 +161,7 @@ func verify(c *cluster.Cluster, cl *client.Client, dir string, ops []check.Op) [
 			t.Errorf("%s, %d operations:\n%v", what, len(ops), err)
 		}
 	}
-	c.WaitEqual(cluster.StartLimit)
+	c.WaitEqual(testbed.StartLimit)
 	return log
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/drill/check"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
@@ -27,10 +27,10 @@ func TestMain(m *testing.M) {
 
 // start starts a cluster with the doozerd program of this tree. It puts the test into
 // the second tier.
-func start(t *testing.T, o cluster.Options) *cluster.Cluster {
+func start(t *testing.T, o testbed.Options) *testbed.Cluster {
 	t.Helper()
 	o.Binary = programs.Doozerd(t)
-	return cluster.Start(t, o)
+	return testbed.Start(t, o)
 }
 
 // history is so large that nodes never forget a change during a test.
@@ -62,7 +62,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 // mustSet writes a file. It fails the test if there is an error.
 func mustSet(t *testing.T, cl *client.Client, path, value string, opts ...client.WriteOption) int64 {
 	t.Helper()
-	rev, err := cl.Set(within(t, cluster.RecoverLimit), path, []byte(value), opts...)
+	rev, err := cl.Set(within(t, testbed.RecoverLimit), path, []byte(value), opts...)
 	if err != nil {
 		t.Fatalf("set %s: %v", path, err)
 	}
@@ -72,7 +72,7 @@ func mustSet(t *testing.T, cl *client.Client, path, value string, opts ...client
 // mustGet reads a file. It fails the test if the value is not want.
 func mustGet(t *testing.T, cl *client.Client, path, want string, opts ...client.ReadOption) client.File {
 	t.Helper()
-	f, err := cl.Get(within(t, cluster.RecoverLimit), path, opts...)
+	f, err := cl.Get(within(t, testbed.RecoverLimit), path, opts...)
 	if err != nil || string(f.Value) != want {
 		t.Fatalf("get %s: %q at rev %d, %v; want %q", path, f.Value, f.Rev, err, want)
 	}
@@ -80,7 +80,7 @@ func mustGet(t *testing.T, cl *client.Client, path, want string, opts ...client.
 }
 
 // clients returns n clients of all nodes.
-func clients(c *cluster.Cluster, n int) []*client.Client {
+func clients(c *testbed.Cluster, n int) []*client.Client {
 	c.TB().Helper()
 	var cs []*client.Client
 	for range n {
@@ -114,7 +114,7 @@ func watch(t *testing.T, cl *client.Client, glob string, opts ...client.WatchOpt
 				w.fail(err)
 				return
 			}
-			w.add(check.Item{Event: cluster.EventOf(e), More: e.More})
+			w.add(check.Item{Event: testbed.EventOf(e), More: e.More})
 		}
 	}()
 	t.Cleanup(func() { w.stop() })
@@ -165,7 +165,7 @@ func (w *watcher) failure() error {
 func (w *watcher) await(t *testing.T, log []check.Event, from, to int64) {
 	t.Helper()
 	want := len(check.Filter(log, w.glob, from, to))
-	cluster.Eventually(t, readLimit, "the watcher of "+w.glob+" has received all changes", func() (bool, string) {
+	testbed.Eventually(t, readLimit, "the watcher of "+w.glob+" has received all changes", func() (bool, string) {
 		n, rev := w.progress()
 		return n >= want || w.failure() != nil, fmt.Sprintf("%d of %d changes, up to rev %d", n, want, rev)
 	})

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"google.golang.org/grpc"
@@ -41,7 +41,7 @@ func (token) RequireTransportSecurity() bool { return true }
 // heavyClient uses as much of a node as its access rule permits.
 type heavyClient struct {
 	t     *testing.T
-	n     *cluster.Node
+	n     *testbed.Node
 	name  token
 	admin *client.Client
 }
@@ -65,7 +65,7 @@ func (c heavyClient) connect() *grpc.ClientConn {
 // connection stays open until the test ends.
 func (c heavyClient) send(request string) net.Conn {
 	c.t.Helper()
-	conn, err := net.DialTimeout("tcp", c.n.WebAddr(), cluster.RecoverLimit)
+	conn, err := net.DialTimeout("tcp", c.n.WebAddr(), testbed.RecoverLimit)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -81,7 +81,7 @@ func (c heavyClient) send(request string) net.Conn {
 // reading and writing, nor probes. server/quota/DESIGN.md has the same rows.
 func TestOneClient(t *testing.T) {
 	need.Tier(t, need.All)
-	c := start(t, cluster.Options{Nodes: 1, Keys: true, History: oneClientHistory})
+	c := start(t, testbed.Options{Nodes: 1, Keys: true, History: oneClientHistory})
 	n := c.Nodes()[0]
 	admin := c.Client()
 	allow := func(name token, rule string) {
@@ -94,7 +94,7 @@ func TestOneClient(t *testing.T) {
 	for i := range 8 {
 		mustSet(t, admin, fmt.Sprint("/app/large/", i), strings.Repeat("x", 1<<20))
 	}
-	cluster.Eventually(t, cluster.RecoverLimit, "the store has a limit", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "the store has a limit", func() (bool, string) {
 		metrics := n.Metrics()
 		return metrics != "" && !strings.Contains(metrics, `doozer_directory_limit_bytes{dir="/"} +Inf`), "it is infinite"
 	})
@@ -150,10 +150,10 @@ func TestOneClient(t *testing.T) {
 
 // expectService checks that other clients can read and write, that probes succeed, and
 // that the node uses little memory.
-func expectService(t *testing.T, n *cluster.Node) {
+func expectService(t *testing.T, n *testbed.Node) {
 	t.Helper()
 	other := heavyClient{t: t, n: n, name: "other"}.dial()
-	ctx := within(t, cluster.RecoverLimit)
+	ctx := within(t, testbed.RecoverLimit)
 	if _, err := other.Set(ctx, &doozerpb.SetRequest{Path: "/other/a", Value: []byte("v")}); err != nil {
 		t.Errorf("another client can't write: %v", err)
 	}
@@ -179,7 +179,7 @@ func expectService(t *testing.T, n *cluster.Node) {
 	}
 	for _, path := range []string{"/livez", "/readyz", "/metrics"} {
 		// Probes have time limits of a second or two, which a busy machine can exceed.
-		cluster.Eventually(t, cluster.RecoverLimit, path+" succeeds", func() (bool, string) {
+		testbed.Eventually(t, testbed.RecoverLimit, path+" succeeds", func() (bool, string) {
 			code, body := n.Web(path)
 			return code == http.StatusOK, fmt.Sprintf("%d, %.200s", code, body)
 		})

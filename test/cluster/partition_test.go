@@ -8,14 +8,14 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/drill/proxy"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // term returns the highest term of the nodes.
 func term(t *testing.T, cl *client.Client) (highest uint64) {
 	t.Helper()
-	all, err := cl.Status(within(t, cluster.RecoverLimit))
+	all, err := cl.Status(within(t, testbed.RecoverLimit))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,8 +89,8 @@ func TestPartition(t *testing.T) {
 // its leader.
 func TestSlowLinks(t *testing.T) {
 	t.Parallel()
-	r := cluster.Rand(t)
-	c := start(t, cluster.Options{Proxy: true})
+	r := testbed.Rand(t)
+	c := start(t, testbed.Options{Proxy: true})
 	cl := c.Client()
 	load := startLoad(loadOptions{writers: 4, clients: clients(c, 2)})
 	for _, l := range c.Links() {

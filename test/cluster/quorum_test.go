@@ -9,7 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // TestNoMajority stops two of three nodes. Local reads continue. Other requests fail at
@@ -56,8 +56,8 @@ func TestNoMajority(t *testing.T) {
 func expectNoMajority(t *testing.T, what string, cl *client.Client) {
 	t.Helper()
 	// After that, the client's errors can explain why its requests time out.
-	cluster.Eventually(t, cluster.RecoverLimit, what+" learns that the third node has no leader", func() (bool, string) {
-		self, err := cl.Self(within(t, cluster.RecoverLimit))
+	testbed.Eventually(t, testbed.RecoverLimit, what+" learns that the third node has no leader", func() (bool, string) {
+		self, err := cl.Self(within(t, testbed.RecoverLimit))
 		return err == nil && self.Age > time.Second, fmt.Sprintf("age %v, %v", self.Age, err)
 	})
 	const deadline = 2 * time.Second

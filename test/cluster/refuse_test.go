@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -29,7 +29,7 @@ func withFlags(args []string, changes ...string) []string {
 
 // expectRefusal runs doozerd with args. It checks that doozerd exits with status 2
 // and one line that matches all words.
-func expectRefusal(t *testing.T, c *cluster.Cluster, args []string, words ...string) {
+func expectRefusal(t *testing.T, c *testbed.Cluster, args []string, words ...string) {
 	t.Helper()
 	logPath := filepath.Join(t.TempDir(), "refused.log")
 	status, out, err := c.RunOnce(args, logPath)
@@ -61,16 +61,16 @@ func checkRefusal(t *testing.T, status int, out string, words ...string) {
 func TestRefusals(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()
-	c := start(t, cluster.Options{})
+	c := start(t, testbed.Options{})
 	a, b := c.Node("a"), c.Node("b")
 	load := startLoad(loadOptions{writers: 4, clients: clients(c, 1)})
 	load.await(t, 300)
-	other := start(t, cluster.Options{NoStart: true}) // for free addresses and other members
+	other := start(t, testbed.Options{NoStart: true}) // for free addresses and other members
 	free := other.Node("a")
-	at := func(n *cluster.Node) []string {
+	at := func(n *testbed.Node) []string {
 		return []string{"--listen", n.Listen(), "--peer-listen", n.PeerListen(), "--web", n.WebAddr()}
 	}
-	quoted := func(n *cluster.Node) string { return regexp.QuoteMeta(n.DataDir()) }
+	quoted := func(n *testbed.Node) string { return regexp.QuoteMeta(n.DataDir()) }
 
 	t.Run("data directory in use", func(t *testing.T) {
 		expectRefusal(t, c, withFlags(a.Args(), at(free)...), quoted(a), "use")
@@ -124,7 +124,7 @@ func (s *segment) write(t *testing.T) {
 }
 
 // killedUnderLoad kills a follower while the load continues.
-func killedUnderLoad(t *testing.T, c *cluster.Cluster) (*load, *cluster.Node, *segment) {
+func killedUnderLoad(t *testing.T, c *testbed.Cluster) (*load, *testbed.Node, *segment) {
 	t.Helper()
 	load := startLoad(loadOptions{writers: 8, clients: clients(c, 2), valueSize: 500})
 	load.await(t, 1000)
@@ -141,7 +141,7 @@ func killedUnderLoad(t *testing.T, c *cluster.Cluster) (*load, *cluster.Node, *s
 func TestDamagedLog(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()
-	c := start(t, cluster.Options{})
+	c := start(t, testbed.Options{})
 	load, n, log := killedUnderLoad(t, c)
 	at := log.used / 2
 	log.b[at] ^= 0x40
@@ -163,13 +163,13 @@ func TestTornLog(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()
 	const sector = 512
-	c := start(t, cluster.Options{})
+	c := start(t, testbed.Options{})
 	load, n, log := killedUnderLoad(t, c)
 	clear(log.b[(log.used-1)/sector*sector:])
 	log.write(t)
 	n.Start()
 	ready := false
-	cluster.Eventually(t, cluster.StartLimit, "the node is ready or refuses to start", func() (bool, string) {
+	testbed.Eventually(t, testbed.StartLimit, "the node is ready or refuses to start", func() (bool, string) {
 		code, body := n.Web("/readyz")
 		ready = code == http.StatusOK
 		return ready || !n.Running(), body

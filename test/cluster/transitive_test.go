@@ -13,8 +13,8 @@ import (
 
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/drill/check"
-	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/internal/testutil/simtime"
@@ -199,7 +199,7 @@ const (
 
 func TestGraphsOfFive(t *testing.T) {
 	t.Parallel()
-	r := cluster.Rand(t)
+	r := testbed.Rand(t)
 	graphs := []graph{chainOfFive, "1-2 2-0 0-3 3-4", "1-2 2-3 3-4", starOfFive, "0>1 1>2 2>3 3>4 4>0"}
 	for range need.Size(1, 10) {
 		graphs = append(graphs, randomGraph(r, 5))
@@ -271,7 +271,7 @@ func TestBrokenLinkIsNamed(t *testing.T) {
 func TestChangingGraphs(t *testing.T) {
 	need.Slow(t)
 	t.Parallel()
-	r := cluster.Rand(t)
+	r := testbed.Rand(t)
 	var ops []check.Op
 	needSnapshots := func(cfg *boot.Config) { cfg.CheckpointBytes = 4 << 10 }
 	doozertest.Run(t, doozertest.Options{Nodes: 5, Configure: needSnapshots}, func(t *testing.T, c *doozertest.Cluster) {
@@ -283,8 +283,8 @@ func TestChangingGraphs(t *testing.T) {
 			callers.Go(func() {
 				for k := 0; sleep.For(ctx, 200*time.Millisecond) == nil; k++ {
 					id := fmt.Sprint(i, "-", k)
-					cluster.Call(h, cl, time.Minute, check.Op{Client: i, Kind: check.Write, Path: "/x", Value: id, ID: id})
-					cluster.Call(h, cl, time.Second, check.Op{Client: i, Kind: check.Read, Path: "/x"})
+					testbed.Call(h, cl, time.Minute, check.Op{Client: i, Kind: check.Write, Path: "/x", Value: id, ID: id})
+					testbed.Call(h, cl, time.Second, check.Op{Client: i, Kind: check.Read, Path: "/x"})
 				}
 			})
 		}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/check"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -39,7 +39,7 @@ func startStorm(r *rand.Rand, cs []*client.Client, writers int, changes int64) *
 func (s *storm) write(id int, cl *client.Client, r *rand.Rand) {
 	path := func() string { return fmt.Sprintf("/s/%d/%d", r.Intn(100), r.Intn(10)) }
 	for n := 0; s.remaining.Add(-1) >= 0; n++ {
-		ctx, cancel := context.WithTimeout(context.Background(), cluster.RecoverLimit)
+		ctx, cancel := context.WithTimeout(context.Background(), testbed.RecoverLimit)
 		value := fmt.Appendf(nil, "%d.%d", id, n)
 		var err error
 		switch r.Intn(10) {
@@ -67,7 +67,7 @@ func (s *storm) write(id int, cl *client.Client, r *rand.Rand) {
 // await waits until the given number of calls have succeeded.
 func (s *storm) await(t *testing.T, n int64) {
 	t.Helper()
-	cluster.Eventually(t, 10*time.Minute, fmt.Sprintf("%d writes", n), func() (bool, string) {
+	testbed.Eventually(t, 10*time.Minute, fmt.Sprintf("%d writes", n), func() (bool, string) {
 		if err := s.failed.Load(); err != nil {
 			t.Fatalf("a writer failed: %v", *err)
 		}
@@ -92,8 +92,8 @@ func stormGlobs() []string {
 // tier, the drills check a few.
 func TestWatchStorm(t *testing.T) {
 	need.Tier(t, need.Long)
-	r := cluster.Rand(t)
-	c := start(t, cluster.Options{History: history})
+	r := testbed.Rand(t)
+	c := start(t, testbed.Options{History: history})
 	cs := clients(c, 10)
 	const changes = 100_000
 	var ws []*watcher
@@ -127,7 +127,7 @@ func snapshotVerdict(t *testing.T, w *watcher, log []check.Event) {
 	t.Helper()
 	to := log[len(log)-1].Rev
 	var at int64
-	cluster.Eventually(t, readLimit, "the snapshot is complete", func() (bool, string) {
+	testbed.Eventually(t, readLimit, "the snapshot is complete", func() (bool, string) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		for _, it := range w.items {
@@ -174,8 +174,8 @@ func resume(t *testing.T, r *rand.Rand, cs []*client.Client, log []check.Event) 
 func TestWatchResync(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()
-	r := cluster.Rand(t)
-	c := start(t, cluster.Options{History: 100})
+	r := testbed.Rand(t)
+	c := start(t, testbed.Options{History: 100})
 	cl := c.Client()
 	const files = 50
 	path := func(i int) string { return fmt.Sprintf("/f/%d", i) }
@@ -189,11 +189,11 @@ func TestWatchResync(t *testing.T) {
 		if e.Del {
 			delete(tree, e.Path)
 		} else {
-			tree[e.Path] = cluster.EventOf(e)
+			tree[e.Path] = testbed.EventOf(e)
 		}
 	}
 	for range files {
-		e, err := w.Next(within(t, cluster.RecoverLimit))
+		e, err := w.Next(within(t, testbed.RecoverLimit))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -205,7 +205,7 @@ func TestWatchResync(t *testing.T) {
 		if i%3 < 2 {
 			mustSet(t, cl, path(r.Intn(files)), fmt.Sprint(i, big))
 			changes++
-		} else if _, err := cl.Del(within(t, cluster.RecoverLimit), path(r.Intn(files))); err == nil {
+		} else if _, err := cl.Del(within(t, testbed.RecoverLimit), path(r.Intn(files))); err == nil {
 			changes++
 		} else if !errors.Is(err, client.ErrNotExist) {
 			t.Fatal(err)
@@ -214,7 +214,7 @@ func TestWatchResync(t *testing.T) {
 	last := mustSet(t, cl, "/f/last", "last")
 	given := 0
 	for more := true; more || tree["/f/last"].Rev != last; given++ {
-		e, err := w.Next(within(t, cluster.RecoverLimit))
+		e, err := w.Next(within(t, testbed.RecoverLimit))
 		if err != nil {
 			t.Fatalf("after %d events: %v", given, err)
 		}

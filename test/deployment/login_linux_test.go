@@ -31,7 +31,7 @@ func (s *site) prepareLogin(t *testing.T) string {
 }
 
 // checkAccess checks that Ann writes under her name, with her login and with her key file.
-// TestCompanyLogin of server/page has the rest, in a real browser.
+// TestCompanyLogin of server/webui has the rest, in a real browser.
 func (s *site) checkAccess(t *testing.T) {
 	s.monitor.await(t, logIn, "<title>doozer")
 	s.monitor.run(t, browse+"--fail -X PUT -d 5 "+webUI+"v1/files/worker/limit")

@@ -16,10 +16,10 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/redisdial"
-	"github.com/doozer-store/doozer/client/failover/redistest"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
+	"github.com/doozer-store/doozer/redis/redistest"
 )
 
 // groupName is the name of the group, in doozer and at the agents' Sentinel ports.
@@ -76,7 +76,7 @@ func startDoozer(t *testing.T, n *network, f fault, dial bool) *group {
 			h.agent = os.Args[0]
 			args = []string{mortalAgent, uri, s.fuse, h.name, h.redis.Addr, h.front, h.dir, port}
 		}
-		h.start = func() (*cluster.Process, error) { return cluster.StartProcess(h.log, h.agent, args...) }
+		h.start = func() (*testbed.Process, error) { return testbed.StartProcess(h.log, h.agent, args...) }
 		h.startGuard()
 	}
 	g.awaitRecovery()

@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // fault is one kind of fault.
@@ -218,7 +218,7 @@ func (t *trial) arm() {
 // mustSwitch retries a switch until it succeeds. It is rejected during a failover.
 func (t *trial) mustSwitch() {
 	t.t.Helper()
-	cluster.Eventually(t.t, outcomeLimit, "the switch is done", func() (bool, string) {
+	testbed.Eventually(t.t, outcomeLimit, "the switch is done", func() (bool, string) {
 		err := t.change()
 		return err == nil, fmt.Sprint(err)
 	})

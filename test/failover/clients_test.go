@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/client/failover/viewtest"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/redis/viewtest"
 )
 
 // TestOtherClients checks that ioredis and node-redis, which have no support for
@@ -18,7 +18,7 @@ func TestOtherClients(t *testing.T) {
 	t.Setenv("GROUP", groupName)
 	clients := map[string]<-chan string{}
 	for _, name := range []string{"ioredis.js", "noderedis.js"} {
-		clients[name] = viewtest.Script(t, "../../client/failover/sentinel/testdata/clients", name, g.system.(*agents).fronts...)
+		clients[name] = viewtest.Script(t, "../../redis/sentinel/testdata/clients", name, g.system.(*agents).fronts...)
 	}
 	since := time.Now()
 	write := func(what string) {
@@ -33,7 +33,7 @@ func TestOtherClients(t *testing.T) {
 	old := g.host(g.master())
 	since = time.Now()
 	old.redis.Kill()
-	cluster.Eventually(t, cluster.RecoverLimit, "there is another master", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "there is another master", func() (bool, string) {
 		m := g.master()
 		return m != "" && m != old.name, m
 	})
@@ -44,7 +44,7 @@ func TestOtherClients(t *testing.T) {
 	if err := g.change(); err != nil {
 		t.Fatal(err)
 	}
-	cluster.Eventually(t, cluster.RecoverLimit, "there is another master", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "there is another master", func() (bool, string) {
 		m := g.master()
 		return m != "" && m != old.name, m
 	})
@@ -54,7 +54,7 @@ func TestOtherClients(t *testing.T) {
 // awaitLine reads lines until it finds want, and returns the previous line.
 func awaitLine(t *testing.T, what string, lines <-chan string, want string) (before string) {
 	t.Helper()
-	hang := time.After(cluster.RecoverLimit)
+	hang := time.After(testbed.RecoverLimit)
 	for {
 		select {
 		case line, ok := <-lines:
@@ -66,7 +66,7 @@ func awaitLine(t *testing.T, what string, lines <-chan string, want string) (bef
 			}
 			before = line
 		case <-hang:
-			t.Fatalf("%s: not in %v; got %q, want %q", what, cluster.RecoverLimit, before, want)
+			t.Fatalf("%s: not in %v; got %q, want %q", what, testbed.RecoverLimit, before, want)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // writeVariety writes the data that versions of Redis replicate or store differently, until ctx
@@ -38,7 +38,7 @@ func (t *trial) compareData() {
 	if got := t.host(t.master()).redis.Do("EXISTS", "total", "balances", "events", "cart"); got != "4" {
 		t.t.Errorf("%s: the master has %s of the workload's 4 keys", t.fault.name, got)
 	}
-	cluster.Eventually(t.t, outcomeLimit, "all servers have the same data", func() (bool, string) {
+	testbed.Eventually(t.t, outcomeLimit, "all servers have the same data", func() (bool, string) {
 		var digests []string
 		for _, h := range t.hosts {
 			digests = append(digests, h.redis.Do("DEBUG", "DIGEST"))

@@ -3,9 +3,9 @@ package failover
 import (
 	"testing"
 
-	"github.com/doozer-store/doozer/client/failover/redistest"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/redis/redistest"
 )
 
 // TestFactCopy: During a full copy, master_sync_in_progress is 1, and the replica
@@ -38,7 +38,7 @@ func TestFactCopy(t *testing.T) {
 				a.Do("CONFIG", "SET", "rdb-key-save-delay", "10000") // in microseconds
 				for _, cut := range []bool{false, true} {
 					// On a busy machine, a whole copy can pass between two polls.
-					cluster.Eventually(t, cluster.RecoverLimit, "a copy was seen", func() (bool, string) {
+					testbed.Eventually(t, testbed.RecoverLimit, "a copy was seen", func() (bool, string) {
 						return copyTo(t, a, b, cut), "no copy was seen"
 					})
 				}
@@ -59,7 +59,7 @@ func copyTo(t *testing.T, a, b *server, cut bool) (began bool) {
 	at := func(i map[string]string) string { return i["master_replid"] + ":" + i["master_repl_offset"] }
 	before := at(b.Section("replication"))
 	b.ReplicaOf(a.Addr)
-	cluster.Eventually(t, cluster.RecoverLimit, "the copy has ended", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "the copy has ended", func() (bool, string) {
 		i := b.Section("replication")
 		up := i["master_link_status"] == "up"
 		copying := i["master_sync_in_progress"] == "1"

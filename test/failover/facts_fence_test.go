@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/client/failover/redistest"
-	"github.com/doozer-store/doozer/client/failover/replica"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/redis/redistest"
+	"github.com/doozer-store/doozer/redis/replica"
 )
 
 // set writes the keys name0, name1, ... over one connection.
@@ -62,7 +62,7 @@ func TestFactBootFence(t *testing.T) {
 		t.Errorf("the server has %s keys, want none", s)
 	}
 	// The replica tries to connect once a second and is rejected.
-	cluster.Eventually(t, cluster.RecoverLimit, "the replica has tried", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "the replica has tried", func() (bool, string) {
 		n := a.Number("commandstats", "cmdstat_psync")
 		s := a.Section("commandstats")["cmdstat_psync"]
 		return s != "", fmt.Sprint(n, s)
@@ -91,7 +91,7 @@ func TestFactUnfencedEmptyMaster(t *testing.T) {
 	b.AwaitLink(a)
 	a.Kill()
 	a.Run()
-	cluster.Eventually(t, cluster.RecoverLimit, "the replica is emptied", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "the replica is emptied", func() (bool, string) {
 		n := b.Do("DBSIZE")
 		return n == "0", n
 	})

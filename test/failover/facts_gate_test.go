@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/client/failover/redistest"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/redis/redistest"
 )
 
 // attach connects to r as a replica that has all of its history, so that r sends no
@@ -50,12 +50,12 @@ func backlog(t *testing.T, r *server) {
 		t.Fatalf("REPLCONF capa: %s %v", s, err)
 	}
 	c.Send("PSYNC", "?", "-1")
-	cluster.Eventually(t, cluster.RecoverLimit, "there is a backlog", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "there is a backlog", func() (bool, string) {
 		s := r.Section("replication")["repl_backlog_active"]
 		return s == "1", s
 	})
 	c.Close()
-	cluster.Eventually(t, cluster.RecoverLimit, "the replica is gone", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "the replica is gone", func() (bool, string) {
 		s := r.Section("replication")["connected_slaves"]
 		return s == "0", s
 	})
@@ -118,7 +118,7 @@ func TestFactFullAttach(t *testing.T) {
 		t.Fatalf("a full copy: %v, %v", full, err)
 	}
 	ack(t, c) // Redis counts the replica from here on
-	cluster.Eventually(t, cluster.RecoverLimit, "the replica is online", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "the replica is online", func() (bool, string) {
 		s := a.Section("replication")["slave0"]
 		return s != "", s
 	})
@@ -148,7 +148,7 @@ func writable(t *testing.T, c *conn) bool {
 func open(t *testing.T, c *conn, p ...*conn) time.Duration {
 	t.Helper()
 	began := time.Now()
-	cluster.Eventually(t, cluster.RecoverLimit, "the gate is open", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "the gate is open", func() (bool, string) {
 		if writable(t, c) {
 			return true, ""
 		}
@@ -164,7 +164,7 @@ func untilRefused(t *testing.T, c *conn, began time.Time) time.Duration {
 	var last time.Duration
 	for writable(t, c) {
 		last = time.Since(began)
-		if last > cluster.RecoverLimit {
+		if last > testbed.RecoverLimit {
 			t.Fatal("writes are never rejected")
 		}
 		time.Sleep(5 * time.Millisecond)
@@ -188,7 +188,7 @@ func TestFactGate(t *testing.T) {
 	open(t, probe, p...)
 	// Start between two ticks of Redis's clock, to cover several phases.
 	var all []time.Duration
-	for i := range cluster.Scale(2, 12) {
+	for i := range testbed.Scale(2, 12) {
 		for phase := time.Duration(i) * 170 * time.Millisecond; phase > 0; phase -= 50 * time.Millisecond {
 			ack(t, p...)
 			time.Sleep(min(phase, 50*time.Millisecond))
@@ -196,7 +196,7 @@ func TestFactGate(t *testing.T) {
 		ack(t, p...)
 		took := untilRefused(t, probe, time.Now())
 		all = append(all, took.Round(time.Millisecond))
-		if took > cluster.RecoverLimit {
+		if took > testbed.RecoverLimit {
 			t.Errorf("writes are accepted %v after the last acknowledgement", took)
 		}
 		ack(t, p...)
@@ -293,7 +293,7 @@ func TestFactGateRefuses(t *testing.T) {
 		}
 	}
 	at := a.Offset()
-	cluster.Eventually(t, cluster.RecoverLimit, "the key expires", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "the key expires", func() (bool, string) {
 		n := b.Do("DBSIZE")
 		return n == "0", n
 	})

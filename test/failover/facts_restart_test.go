@@ -3,8 +3,8 @@ package failover
 import (
 	"testing"
 
-	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/redis/redistest"
 )
 
 // TestFactRestart: INFO shows that a restarted process has not been attached to a

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -33,7 +33,7 @@ func TestFactShutdown(t *testing.T) {
 		t.Error("the shutdown is not reported")
 	}
 	at := strconv.FormatInt(a.Offset(), 10)
-	cluster.Eventually(t, cluster.RecoverLimit, "the replica has everything", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "the replica has everything", func() (bool, string) {
 		s := strconv.FormatInt(b.Offset(), 10)
 		return s == at, s + " of " + at
 	})
@@ -43,5 +43,5 @@ func TestFactShutdown(t *testing.T) {
 	}
 	b.Master()
 	p.Close()
-	cluster.Eventually(t, cluster.RecoverLimit, "the server has exited", func() (bool, string) { return !a.Running(), "" })
+	testbed.Eventually(t, testbed.RecoverLimit, "the server has exited", func() (bool, string) { return !a.Running(), "" })
 }

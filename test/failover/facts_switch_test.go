@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/client/failover/redistest"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/redis/redistest"
 )
 
 // writeUntilRefused writes f0, f1, ... until a write is rejected. The returned
@@ -35,7 +35,7 @@ func writeUntilRefused(t *testing.T, r *server) func() (int, time.Time) {
 			res.last = time.Now()
 		}
 	}()
-	cluster.Eventually(t, cluster.RecoverLimit, "there are writes", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "there are writes", func() (bool, string) {
 		n, _ := strconv.Atoi(r.Do("DBSIZE"))
 		return n > 100, strconv.Itoa(n)
 	})
@@ -44,7 +44,7 @@ func writeUntilRefused(t *testing.T, r *server) func() (int, time.Time) {
 
 func awaitRole(t *testing.T, r *server, role string) time.Time {
 	t.Helper()
-	cluster.Eventually(t, cluster.RecoverLimit, r.Name+" is a "+role, func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, r.Name+" is a "+role, func() (bool, string) {
 		s := r.Section("replication")["role"]
 		return s == role, s
 	})
@@ -63,7 +63,7 @@ func TestFactFailover(t *testing.T) {
 	if _, err := a.Try("FAILOVER", "TO", "127.0.0.1", "1"); !refused(err, "ERR FAILOVER target HOST and PORT is not a replica") {
 		t.Errorf("FAILOVER to an address of no replica: %v", err)
 	}
-	cluster.Eventually(t, cluster.RecoverLimit, "both have acknowledged everything", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "both have acknowledged everything", func() (bool, string) {
 		s, _ := a.Conn().Do("WAIT", "5", "1")
 		return s == "5", s // for a connection without writes, WAIT counts all replicas
 	})
@@ -116,7 +116,7 @@ func TestFactSwitch(t *testing.T) {
 	}
 	do(ca, "CLIENT", "PAUSE", "120000", "WRITE")
 	at := fields(do(ca, "INFO", "replication"))["master_repl_offset"]
-	cluster.Eventually(t, cluster.RecoverLimit, "the replica has everything", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "the replica has everything", func() (bool, string) {
 		s := fields(do(cb, "INFO", "replication"))["master_repl_offset"]
 		return s == at, s + " of " + at
 	})
@@ -155,7 +155,7 @@ func TestFactPauseEnds(t *testing.T) {
 		t.Errorf("a read while writes are paused: %v", err)
 	}
 	w.Send("SET", "x", "2")
-	cluster.Eventually(t, cluster.RecoverLimit, "the write waits", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "the write waits", func() (bool, string) {
 		s := a.Section("clients")["blocked_clients"]
 		return s == "1", s
 	})

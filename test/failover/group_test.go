@@ -15,7 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // hosts is the number of hosts in a group.
@@ -34,8 +34,8 @@ type host struct {
 
 	t     *testing.T
 	log   string
-	guard atomic.Pointer[cluster.Process] // its Sentinel or its agent; set by the test's goroutine
-	start func() (*cluster.Process, error)
+	guard atomic.Pointer[testbed.Process] // its Sentinel or its agent; set by the test's goroutine
+	start func() (*testbed.Process, error)
 }
 
 func (h *host) killGuard() { h.guard.Load().Kill() }
@@ -107,7 +107,7 @@ func newHosts(t *testing.T, n *network, conf ...string) []*host {
 				p.Kill()
 			}
 			if t.Failed() {
-				t.Logf("the guard of %s, end of its log:\n%s", name, cluster.Tail(h.log, 40))
+				t.Logf("the guard of %s, end of its log:\n%s", name, testbed.Tail(h.log, 40))
 			}
 		})
 		all = append(all, h)
@@ -154,7 +154,7 @@ func (g *group) isolate(h *host) {
 func (g *group) awaitRecovery() {
 	g.t.Helper()
 	first := true
-	cluster.Eventually(g.t, settleLimit, "the group has recovered", func() (bool, string) {
+	testbed.Eventually(g.t, settleLimit, "the group has recovered", func() (bool, string) {
 		if !first {
 			time.Sleep(settleEvery)
 		}

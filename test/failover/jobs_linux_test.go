@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
@@ -46,7 +46,7 @@ func upgradeAgents(g *group, master *host) {
 	upgrade := func(h *host) {
 		h.agent = programs.Doozer(g.t)
 		h.signalGuard(syscall.SIGTERM)
-		cluster.Eventually(g.t, outcomeLimit, "the agent has exited", func() (bool, string) {
+		testbed.Eventually(g.t, outcomeLimit, "the agent has exited", func() (bool, string) {
 			return !h.guard.Load().Running(), h.name
 		})
 		g.awaitRecovery()

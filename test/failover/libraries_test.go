@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 var clientsDir = flag.String("dir", "", "directory in which clients/install installed the clients of TestLibraries")
@@ -81,20 +81,20 @@ func (c *libraryTrial) run(harm func(*group, *host) error) map[string]time.Durat
 	first := slices.Index(c.g.hosts, c.old)
 	for _, name := range libraries {
 		args := slices.Concat([]string{groupName}, ports[first:], ports[:first])
-		p, err := cluster.StartProcess(c.log(name), filepath.Join(*clientsDir, name), args...)
+		p, err := testbed.StartProcess(c.log(name), filepath.Join(*clientsDir, name), args...)
 		if err != nil {
 			c.t.Fatal(err)
 		}
 		defer p.Kill()
 	}
 	if late := c.await(time.Now()); len(late) > 0 {
-		c.t.Fatalf("clients that don't write even without a fault: %v; %s", late, cluster.Tail(c.log(late[0]), 10))
+		c.t.Fatalf("clients that don't write even without a fault: %v; %s", late, testbed.Tail(c.log(late[0]), 10))
 	}
 	harmed := time.Now()
 	if err := harm(c.g, c.old); err != nil {
 		c.t.Fatal(err)
 	}
-	cluster.Eventually(c.t, libraryLimit, "there is another master", func() (bool, string) {
+	testbed.Eventually(c.t, libraryLimit, "there is another master", func() (bool, string) {
 		m := c.g.master()
 		return m != "" && m != c.old.name, m
 	})
@@ -116,7 +116,7 @@ func (c *libraryTrial) log(name string) string { return filepath.Join(c.logs, na
 // await waits until each client has libraryWrites acknowledged writes after since. It
 // returns the clients that don't have them in time.
 func (c *libraryTrial) await(since time.Time) (late []string) {
-	cluster.Poll(libraryLimit, func() (bool, string) {
+	testbed.Poll(libraryLimit, func() (bool, string) {
 		late = slices.DeleteFunc(slices.Clone(libraries), func(name string) bool {
 			all := c.acked(name)
 			return len(all) >= libraryWrites && !all[len(all)-libraryWrites].Before(since)

@@ -10,9 +10,9 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/agent"
-	"github.com/doozer-store/doozer/client/failover/sentinel"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/redis/agent"
+	"github.com/doozer-store/doozer/redis/sentinel"
 )
 
 // mortal is a store that kills the process after it has written the state in the

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -168,7 +168,7 @@ func TestCut(t *testing.T) {
 		c.hear(2)
 	}
 	// The processes of a get no replies, so only the link knows that they have sent.
-	cluster.Eventually(t, cluster.RecoverLimit, "the link knows the hosts of all connections", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "the link knows the hosts of all connections", func() (bool, string) {
 		got := n.clientHosts()
 		return slices.Equal(got, []string{"a", "a", "b", "b", outside}), fmt.Sprintf("%q", got)
 	})

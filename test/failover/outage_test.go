@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // outage is the duration of an outage. All sessions of agents expire in it.
@@ -72,7 +72,7 @@ func (t *trial) awaitNoWarnings() {
 	if !ok {
 		return
 	}
-	cluster.Eventually(t.t, settleLimit, "no agent warns", func() (bool, string) {
+	testbed.Eventually(t.t, settleLimit, "no agent warns", func() (bool, string) {
 		for _, n := range s.follow.View().Nodes {
 			if n.Stat.Warning != "" {
 				return false, n.Name + ": " + n.Stat.Warning

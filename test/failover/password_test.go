@@ -15,13 +15,13 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/redistest"
-	"github.com/doozer-store/doozer/client/failover/replica"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
+	"github.com/doozer-store/doozer/redis/redistest"
+	"github.com/doozer-store/doozer/redis/replica"
 )
 
 // TestChangePassword types the steps for hosts in docs/redis-operations.md. No write may fail
@@ -66,13 +66,13 @@ type passwordGroup struct {
 
 type passwordHost struct {
 	addr, sentinel string
-	redis          *cluster.Process
+	redis          *testbed.Process
 }
 
 func startPasswordGroup(t *testing.T) *passwordGroup {
 	need.Program(t, "redis-server")
 	g := &passwordGroup{t: t, home: t.TempDir(), hosts: map[string]*passwordHost{}}
-	st := &store{t: t, keys: true, Cluster: cluster.Start(t, cluster.Options{Binary: programs.Doozerd(t), Keys: true})}
+	st := &store{t: t, keys: true, Cluster: testbed.Start(t, testbed.Options{Binary: programs.Doozerd(t), Keys: true})}
 	g.shell(fmt.Sprintf("%q -a %q redis init -g g", programs.Doozer(t), st.URI()))
 	var err error
 	if g.follow, err = failover.Follow(t.Context(), st.Client(), groupName); err != nil {
@@ -98,16 +98,16 @@ func startPasswordGroup(t *testing.T) *passwordGroup {
 	return g
 }
 
-func (g *passwordGroup) start(program string, args ...string) *cluster.Process {
+func (g *passwordGroup) start(program string, args ...string) *testbed.Process {
 	log := g.t.TempDir() + "/log"
-	p, err := cluster.StartProcess(log, program, args...)
+	p, err := testbed.StartProcess(log, program, args...)
 	if err != nil {
 		g.t.Fatal(err)
 	}
 	g.t.Cleanup(func() {
 		p.Kill()
 		if g.t.Failed() {
-			g.t.Log(cluster.Tail(log, 20))
+			g.t.Log(testbed.Tail(log, 20))
 		}
 	})
 	return p

@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/client/failover/viewtest"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/redis/viewtest"
 )
 
 // jobQueue is an application that adds and runs jobs all the time.
@@ -59,7 +59,7 @@ func (q *jobQueue) awaitJobs(t *testing.T) {
 	q.mu.Lock()
 	skip := len(q.added) + some
 	q.mu.Unlock()
-	cluster.Eventually(t, settleLimit, q.name+" runs new jobs", func() (bool, string) {
+	testbed.Eventually(t, settleLimit, q.name+" runs new jobs", func() (bool, string) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		later := q.added[min(skip, len(q.added)):]
@@ -83,7 +83,7 @@ func (q *jobQueue) count(master *server, since time.Time) (c jobCount) {
 	jobs := q.added
 	q.added = nil
 	q.mu.Unlock()
-	cluster.Poll(stuckAfter, func() (bool, string) {
+	testbed.Poll(stuckAfter, func() (bool, string) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		c = jobCount{added: len(jobs), pause: longest(q.ranAt, since)}
@@ -177,13 +177,13 @@ func startHAProxy(t *testing.T, s *agents) string {
 	if err := os.WriteFile(file, []byte(conf+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p, err := cluster.StartProcess(file+".log", "haproxy", "-n", "100", "-f", file)
+	p, err := testbed.StartProcess(file+".log", "haproxy", "-n", "100", "-f", file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(p.Kill)
-	cluster.Eventually(t, cluster.RecoverLimit, "HAProxy has checked both replicas", func() (bool, string) {
-		log := cluster.Tail(file+".log", 20)
+	testbed.Eventually(t, testbed.RecoverLimit, "HAProxy has checked both replicas", func() (bool, string) {
+		log := testbed.Tail(file+".log", 20)
 		return strings.Count(log, "is DOWN") >= 2, log
 	})
 	return addr

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // savingFaults are faults of a master that saves its data to disk.
@@ -71,7 +71,7 @@ func (t *trial) fill() {
 	}
 	for i := range fillParts {
 		// The master rejects writes while its replicas are behind.
-		cluster.Eventually(t.t, settleLimit, "the master has stored the data", func() (bool, string) {
+		testbed.Eventually(t.t, settleLimit, "the master has stored the data", func() (bool, string) {
 			_, err := c.Do("EVAL", fillScript, "0", strconv.Itoa(i))
 			return err == nil, fmt.Sprint(err)
 		})
@@ -82,7 +82,7 @@ func (t *trial) fill() {
 // empty deletes the data of fill from the master.
 func (t *trial) empty() {
 	t.t.Helper()
-	cluster.Eventually(t.t, settleLimit, "the master has deleted the data", func() (bool, string) {
+	testbed.Eventually(t.t, settleLimit, "the master has deleted the data", func() (bool, string) {
 		m := t.host(t.master())
 		if m == nil {
 			return false, "there is no master"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
 
@@ -52,8 +52,8 @@ func startSentinel(t *testing.T, n *network, down time.Duration) *group {
 		}, "\n")), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		h.start = func() (*cluster.Process, error) {
-			return cluster.StartProcess(h.log, "redis-server", conf, "--sentinel")
+		h.start = func() (*testbed.Process, error) {
+			return testbed.StartProcess(h.log, "redis-server", conf, "--sentinel")
 		}
 		h.startGuard()
 	}

@@ -13,9 +13,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/doozer-store/doozer/client/failover/redistest"
-	"github.com/doozer-store/doozer/client/failover/replica"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/redis/redistest"
+	"github.com/doozer-store/doozer/redis/replica"
 )
 
 // server is a redis-server of a test.
@@ -99,7 +99,7 @@ func (s *server) Freeze() { s.t.Helper(); s.ReplicaOf("127.0.0.1:0") }
 // replica of the master is still receiving a full copy.
 func (s *server) AwaitLink(master *server) {
 	s.t.Helper()
-	cluster.Eventually(s.t, cluster.RecoverLimit, s.Name+" has all data of "+master.Name, func() (bool, string) {
+	testbed.Eventually(s.t, testbed.RecoverLimit, s.Name+" has all data of "+master.Name, func() (bool, string) {
 		mine, its := s.Section("replication"), master.Section("replication")
 		ok := mine["master_link_status"] == "up" && mine["master_repl_offset"] == its["master_repl_offset"]
 		for i := 0; its[fmt.Sprint("slave", i)] != ""; i++ {

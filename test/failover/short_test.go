@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -18,7 +18,7 @@ func patient(f fault) fault {
 		if given != nil {
 			given(conf)
 		}
-		conf.HangMs = cluster.RecoverLimit.Milliseconds()
+		conf.HangMs = testbed.RecoverLimit.Milliseconds()
 	}
 	return f
 }
@@ -40,7 +40,7 @@ func brief(f fault) fault {
 func start(t *testing.T, f fault) *group {
 	t.Helper()
 	g := startDoozer(t, newNetwork(t), patient(brief(f)), f.wait > 0)
-	g.varied = cluster.Long()
+	g.varied = testbed.Long()
 	return g
 }
 
@@ -62,7 +62,7 @@ func TestShort(t *testing.T) {
 				// Only TestCompare runs faults in which a Redis hangs, because patient
 				// keeps the agents of this test from killing it. It also prolongs the grace.
 				slow := f.name == "stop-redis" || f.name == "cut-kill-grace"
-				if !cluster.Long() && !slices.Contains(few, f.name) || f.needs() != kind.needs() || slow {
+				if !testbed.Long() && !slices.Contains(few, f.name) || f.needs() != kind.needs() || slow {
 					continue
 				}
 				if g == nil {
@@ -91,7 +91,7 @@ func TestBackup(t *testing.T) {
 func TestDeaths(t *testing.T) {
 	need.Tier(t, need.All)
 	for _, f := range faults() {
-		if f.die != "" && (cluster.Long() || f.die == failover.Promoting) {
+		if f.die != "" && (testbed.Long() || f.die == failover.Promoting) {
 			t.Run(f.name, func(t *testing.T) { judge(t, f, start(t, f).run(f, 0)) })
 		}
 	}
@@ -102,7 +102,7 @@ func TestConfirmed(t *testing.T) {
 	need.Tier(t, need.All)
 	var g *group
 	for _, f := range faults() {
-		if f.wait == 0 || !cluster.Long() && f.name != "wait-kill-redis" && f.name != "wait-cut-master" {
+		if f.wait == 0 || !testbed.Long() && f.name != "wait-kill-redis" && f.name != "wait-cut-master" {
 			continue
 		}
 		if g == nil {

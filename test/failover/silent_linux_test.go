@@ -19,9 +19,9 @@ import (
 	"github.com/redis/go-redis/v9"
 	"golang.org/x/sys/unix"
 
-	"github.com/doozer-store/doozer/client/failover/viewtest"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/redis/viewtest"
 )
 
 // advised returns the settings that the manual gives for a library: the first block of code
@@ -72,7 +72,7 @@ func TestSilentHost(t *testing.T) {
 			g.isolate(old)
 			defer g.net.heal()
 			defer dropPackets(t, old.front, ports[first])()
-			cluster.Eventually(t, cluster.RecoverLimit, "there is another master", func() (bool, string) {
+			testbed.Eventually(t, testbed.RecoverLimit, "there is another master", func() (bool, string) {
 				m := g.master()
 				return m != "" && m != old.name, m
 			})
@@ -130,11 +130,11 @@ func socketsAt(t *testing.T, addrs []string) (fds []int) {
 func awaitKey(t *testing.T, g *group, key string) func(string) {
 	return func(when string) {
 		m := g.host(g.master()).redis
-		cluster.Eventually(t, cluster.RecoverLimit, "the master accepts writes", func() (bool, string) {
+		testbed.Eventually(t, testbed.RecoverLimit, "the master accepts writes", func() (bool, string) {
 			_, err := m.Try("DEL", key)
 			return err == nil, fmt.Sprint(err)
 		})
-		cluster.Eventually(t, cluster.RecoverLimit, key+" writes "+when, func() (bool, string) {
+		testbed.Eventually(t, testbed.RecoverLimit, key+" writes "+when, func() (bool, string) {
 			return m.Do("EXISTS", key) == "1", ""
 		})
 	}
@@ -164,7 +164,7 @@ func startGoRedis(t *testing.T, g *group, ports []string) func(string) {
 func startRedisPy(t *testing.T, g *group, ports []string) func(string) {
 	useCeleryPython(t)
 	args := append([]string{"clients/redispy.py", groupName}, ports...)
-	p, err := cluster.StartProcess(filepath.Join(t.TempDir(), "log"), "python3", args...)
+	p, err := testbed.StartProcess(filepath.Join(t.TempDir(), "log"), "python3", args...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +175,7 @@ func startRedisPy(t *testing.T, g *group, ports []string) func(string) {
 // scriptClient returns a function that starts a client of package sentinel's tests.
 func scriptClient(name string) func(*testing.T, *group, []string) func(string) {
 	return func(t *testing.T, g *group, ports []string) func(string) {
-		lines := viewtest.Script(t, "../../client/failover/sentinel/testdata/clients", name, ports...)
+		lines := viewtest.Script(t, "../../redis/sentinel/testdata/clients", name, ports...)
 		return func(when string) { awaitLine(t, name+" writes "+when, lines, "OK "+g.host(g.master()).redis.Port) }
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/policy"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
+	"github.com/doozer-store/doozer/redis/policy"
 )
 
 // staleS is max_lag_s in the faults of this file.
@@ -160,7 +160,7 @@ func staleFaults() []fault {
 
 func (t *trial) until(what string, ok func() bool) {
 	t.t.Helper()
-	cluster.Eventually(t.t, outcomeLimit, what, func() (bool, string) {
+	testbed.Eventually(t.t, outcomeLimit, what, func() (bool, string) {
 		return ok(), fmt.Sprintf("%+v", t.system.(*agents).follow.View())
 	})
 }

@@ -6,13 +6,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 // store is three doozerd nodes on separate hosts.
 type store struct {
-	*cluster.Cluster
+	*testbed.Cluster
 	t     *testing.T
 	hosts []string
 	keys  bool
@@ -21,7 +21,7 @@ type store struct {
 func startStore(t *testing.T, n *network, keys bool) *store {
 	t.Helper()
 	s := &store{t: t, keys: keys}
-	s.Cluster = cluster.Start(t, cluster.Options{Binary: programs.Doozerd(t), ClientProxy: true, Keys: keys})
+	s.Cluster = testbed.Start(t, testbed.Options{Binary: programs.Doozerd(t), ClientProxy: true, Keys: keys})
 	for _, node := range s.Nodes() {
 		host := "store-" + node.Name
 		n.add(host, node.Front())

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // trial is one fault in a group under load, with its outcome.
@@ -155,7 +155,7 @@ func (g *group) run(f fault, n int) outcome {
 	}
 	stop := func() { cancel(); running.Wait() }
 	defer stop()
-	cluster.Eventually(g.t, outcomeLimit, "there are writes", func() (bool, string) {
+	testbed.Eventually(g.t, outcomeLimit, "there are writes", func() (bool, string) {
 		n := t.journal.acked(time.Time{})
 		return n >= enough, fmt.Sprint(n)
 	})
@@ -215,14 +215,14 @@ func (t *trial) await(harmed time.Time) {
 	case t.fault.noMaster:
 		t.awaitSilence("")
 	case t.fault.mayStay:
-		cluster.Eventually(t.t, outcomeLimit, "a server accepts writes", func() (bool, string) {
+		testbed.Eventually(t.t, outcomeLimit, "a server accepts writes", func() (bool, string) {
 			server, _ := t.accept.first(harmed, t.old.name)
 			n := t.journal.acked(harmed)
 			return server != "" || n >= enough, fmt.Sprint(n)
 		})
 		t.awaitWrites(time.Now(), enough)
 	default:
-		cluster.Eventually(t.t, outcomeLimit, "another server accepts writes", func() (bool, string) {
+		testbed.Eventually(t.t, outcomeLimit, "another server accepts writes", func() (bool, string) {
 			server, _ := t.accept.first(harmed, t.old.name)
 			return server != "", server
 		})
@@ -236,7 +236,7 @@ func (t *trial) await(harmed time.Time) {
 // awaitSilence waits until a server has accepted no write for a second. An empty name means
 // all servers.
 func (t *trial) awaitSilence(server string) {
-	cluster.Eventually(t.t, outcomeLimit, "no server accepts writes", func() (bool, string) {
+	testbed.Eventually(t.t, outcomeLimit, "no server accepts writes", func() (bool, string) {
 		_, last := t.accept.last(server)
 		return time.Since(last) > time.Second, fmt.Sprint(time.Since(last))
 	})
@@ -245,7 +245,7 @@ func (t *trial) awaitSilence(server string) {
 // awaitWrites waits until the client that follows the master has this many
 // acknowledged writes after since.
 func (t *trial) awaitWrites(since time.Time, often int) {
-	cluster.Eventually(t.t, outcomeLimit, "the client writes again", func() (bool, string) {
+	testbed.Eventually(t.t, outcomeLimit, "the client writes again", func() (bool, string) {
 		n := t.journal.acked(since)
 		return n >= often, fmt.Sprint(n, " writes; ", t.journal.lastError())
 	})
@@ -258,7 +258,7 @@ func (t *trial) repair() {
 	helped := !t.fault.alone && t.store == nil
 	if helped {
 		t.system.(*sentinels).hurry(true)
-		cluster.Eventually(t.t, settleLimit, "all know the new master", func() (bool, string) {
+		testbed.Eventually(t.t, settleLimit, "all know the new master", func() (bool, string) {
 			m := t.master()
 			return m != "" && m != t.old.name, m
 		})
@@ -267,7 +267,7 @@ func (t *trial) repair() {
 	if !helped {
 		return
 	}
-	cluster.Eventually(t.t, settleLimit, "there is one master", func() (bool, string) {
+	testbed.Eventually(t.t, settleLimit, "there is one master", func() (bool, string) {
 		m := t.host(t.master())
 		if m == nil {
 			return false, "no server"

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -93,7 +93,7 @@ func TestMixedAgents(t *testing.T) {
 func (g *group) moveMaster(name string) {
 	g.t.Helper()
 	s := g.system.(*agents)
-	cluster.Eventually(g.t, outcomeLimit, name+" is the master", func() (bool, string) {
+	testbed.Eventually(g.t, outcomeLimit, name+" is the master", func() (bool, string) {
 		if g.master() == name {
 			return true, ""
 		}

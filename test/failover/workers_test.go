@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/doozer-store/doozer/client/failover/viewtest"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/redis/viewtest"
 )
 
 const workersDir = "testdata/workers"
@@ -37,7 +37,7 @@ func startCelery(t *testing.T, _ *group, ports []string) func(job string) {
 	useCelery(t, ports)
 	app := []string{"--workdir", workersDir, "--app", "tasks"}
 	log := filepath.Join(t.TempDir(), "celery.log")
-	celery, err := cluster.StartProcess(log, "celery", append(app, "worker", "--concurrency", "1")...)
+	celery, err := testbed.StartProcess(log, "celery", append(app, "worker", "--concurrency", "1")...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,17 +47,17 @@ func startCelery(t *testing.T, _ *group, ports []string) func(job string) {
 		celery.Kill()
 	})
 	return func(job string) {
-		ctx, cancel := context.WithTimeout(t.Context(), cluster.RecoverLimit)
+		ctx, cancel := context.WithTimeout(t.Context(), testbed.RecoverLimit)
 		defer cancel()
 		if out, err := exec.CommandContext(ctx, "celery", append(app, "call", "job", "--args", `["`+job+`"]`)...).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
-		cluster.Eventually(t, cluster.RecoverLimit, "Celery runs a job "+job, func() (bool, string) {
+		testbed.Eventually(t, testbed.RecoverLimit, "Celery runs a job "+job, func() (bool, string) {
 			text, _ := os.ReadFile(log)
 			if !celery.Running() {
 				t.Fatalf("Celery has exited %s:\n%s", job, text)
 			}
-			return strings.Contains(string(text), "done "+job), cluster.Tail(log, 40)
+			return strings.Contains(string(text), "done "+job), testbed.Tail(log, 40)
 		})
 	}
 }
@@ -119,7 +119,7 @@ func TestWorkers(t *testing.T) {
 		old := g.host(g.master())
 		awaitIdle(old)
 		step.do(old)
-		cluster.Eventually(t, cluster.RecoverLimit, "there is another master after "+step.name, func() (bool, string) {
+		testbed.Eventually(t, testbed.RecoverLimit, "there is another master after "+step.name, func() (bool, string) {
 			m := g.master()
 			return m != "" && m != old.name, m
 		})

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/encoding/gzip"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/store"
@@ -45,7 +45,7 @@ func (n *node) watchAll(streams, count int, glob func(i int) string) {
 func (n *node) untilRefused(name, want string, c call) {
 	n.t.Helper()
 	began := time.Now()
-	cluster.Eventually(n.t, patience, name+" is refused", func() (bool, string) {
+	testbed.Eventually(n.t, patience, name+" is refused", func() (bool, string) {
 		n.checkAlive()
 		ctx, cancel := context.WithTimeout(n.ctx, 2*time.Second)
 		defer cancel()

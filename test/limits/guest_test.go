@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	doozerpb "github.com/doozer-store/doozer/proto"
@@ -92,7 +92,7 @@ func (f *fullCluster) rewriteRandom(random *rand.Rand, count int) {
 
 // testInGuest starts the full node, and runs the situations. See testdata/guest/init.
 func testInGuest(t *testing.T) {
-	c := cluster.Start(t, cluster.Options{Binary: "/bin/limited-doozerd", Nodes: 1, Etcd: true, NoStart: true})
+	c := testbed.Start(t, testbed.Options{Binary: "/bin/limited-doozerd", Nodes: 1, Etcd: true, NoStart: true})
 	n := c.Node("a")
 	if err := os.Rename(guestData, n.DataDir()); err != nil {
 		t.Fatal(err)
@@ -113,7 +113,7 @@ func testInGuest(t *testing.T) {
 
 // awaitReady waits until n is ready or has exited. WaitReady would ask too often, and give up too
 // soon: the guest needs two seconds for each MiB of a snapshot.
-func awaitReady(n *cluster.Node) {
+func awaitReady(n *testbed.Node) {
 	for n.Running() {
 		if code, _ := n.Web("/readyz"); code == http.StatusOK {
 			return

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // maxLockWaits is the limit in the manual.
@@ -62,7 +62,7 @@ func webLockWaits(n *node) {
 	began := time.Now()
 	var slowest time.Duration
 	goal := web.waits.Load() + 3*maxLockWaits
-	cluster.Eventually(n.t, patience, "all have asked three times", func() (bool, string) {
+	testbed.Eventually(n.t, patience, "all have asked three times", func() (bool, string) {
 		sent := time.Now()
 		_, err := web.send("PUT", "sessions/"+holder, "")
 		n.check(err)
@@ -75,7 +75,7 @@ func webLockWaits(n *node) {
 	_, err = web.send("DELETE", "sessions/"+holder, "")
 	n.check(err)
 	const next = 1 + 2 + maxLockWaits/3
-	cluster.Eventually(n.t, patience, "the next waiters hold the locks", func() (bool, string) {
+	testbed.Eventually(n.t, patience, "the next waiters hold the locks", func() (bool, string) {
 		return web.grants.Load() == next, fmt.Sprint(web.grants.Load(), " of ", next)
 	})
 	n.report("lock waits", fmt.Sprint(next, " granted"), began)

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 	doozerpb "github.com/doozer-store/doozer/proto"
@@ -83,9 +83,9 @@ func TestRows(t *testing.T) {
 
 // node is the node under test, with the callers of one row.
 type node struct {
-	*cluster.Node
+	*testbed.Node
 	t       *testing.T
-	cluster *cluster.Cluster
+	cluster *testbed.Cluster
 	db      *client.Client
 
 	ctx     context.Context // of all callers
@@ -99,15 +99,15 @@ const smallFile = "/small"
 
 // start starts a cluster, and returns its leader.
 func start(t *testing.T, binary string, nodes int) *node {
-	return leaderOf(t, cluster.Start(t, cluster.Options{Binary: binary, Nodes: nodes, Etcd: true}))
+	return leaderOf(t, testbed.Start(t, testbed.Options{Binary: binary, Nodes: nodes, Etcd: true}))
 }
 
 // leaderOf returns the leader of c, once the store has a limit.
-func leaderOf(t *testing.T, c *cluster.Cluster) *node {
+func leaderOf(t *testing.T, c *testbed.Cluster) *node {
 	n := &node{Node: c.Leader(), t: t, cluster: c, db: c.Client(client.WithTimeout(patience))}
 	n.ctx, n.cancel = context.WithCancel(t.Context())
 	t.Cleanup(n.leave)
-	cluster.Eventually(t, cluster.RecoverLimit, "the store has a limit", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "the store has a limit", func() (bool, string) {
 		return !strings.Contains(n.Metrics(), `doozer_directory_limit_bytes{dir="/"} +Inf`), "it is infinite"
 	})
 	n.set(smallFile, nil)
@@ -219,7 +219,7 @@ func (n *node) accepts(name string, callers int, c call, also ...string) {
 		}
 	}
 	if served == 0 {
-		cluster.Eventually(n.t, patience, name+" succeeds alone", func() (bool, string) {
+		testbed.Eventually(n.t, patience, name+" succeeds alone", func() (bool, string) {
 			err := n.atOnce(1, c)[0]
 			return err == nil, fmt.Sprintf("%.300v", err)
 		})
@@ -293,7 +293,7 @@ func (n *node) create(count int, path func(i int) string, value []byte) (rev int
 // await waits until a metric has at least the given value, and returns its value.
 func (n *node) await(metric string, least int) (value float64) {
 	n.t.Helper()
-	cluster.Eventually(n.t, patience, fmt.Sprint(metric, " reaches ", least), func() (bool, string) {
+	testbed.Eventually(n.t, patience, fmt.Sprint(metric, " reaches ", least), func() (bool, string) {
 		value = n.metric(metric)
 		return value >= float64(least), fmt.Sprint(value)
 	})

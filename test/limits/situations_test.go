@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/store"
@@ -132,13 +132,13 @@ func (f *fullCluster) busyBackup() {
 }
 
 // follower returns a node that gets no calls.
-func (f *fullCluster) follower() *cluster.Node {
+func (f *fullCluster) follower() *testbed.Node {
 	return f.cluster.Others(f.Node, f.cluster.Leader())[0]
 }
 
 // awaitLog waits until n has logged text since its last start.
-func (f *fullCluster) awaitLog(n *cluster.Node, text string) {
-	cluster.Eventually(f.t, patience, fmt.Sprintf("node %s logs %q", n.Name, text), func() (bool, string) {
+func (f *fullCluster) awaitLog(n *testbed.Node, text string) {
+	testbed.Eventually(f.t, patience, fmt.Sprintf("node %s logs %q", n.Name, text), func() (bool, string) {
 		if !n.Running() {
 			f.t.Fatalf("node %s has died", n.Name)
 		}
@@ -151,7 +151,7 @@ func (f *fullCluster) repair() {
 	defer f.keepRewriting()()
 	state := filepath.Join(f.DataDir(), datadir.StateFile)
 	f.check(os.Remove(state))
-	cluster.Eventually(f.t, patience, "the checkpoint is back", func() (bool, string) {
+	testbed.Eventually(f.t, patience, "the checkpoint is back", func() (bool, string) {
 		f.checkAlive()
 		_, err := os.Stat(state)
 		return err == nil, fmt.Sprint(err)
@@ -168,7 +168,7 @@ func (f *fullCluster) forget() {
 }
 
 // startNode starts n under the watchdog, and waits until it serves.
-func (f *fullCluster) startNode(n *cluster.Node) {
+func (f *fullCluster) startNode(n *testbed.Node) {
 	n.Start()
 	f.watchdog.follow(n.Name, n.Pid())
 	f.awaitLog(n, "msg=serving")

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
@@ -115,7 +115,7 @@ func TestCommands(t *testing.T) {
 	}
 	need.Signals()
 
-	c := cluster.Start(t, cluster.Options{Binary: programs.Doozerd(t), Nodes: 1})
+	c := testbed.Start(t, testbed.Options{Binary: programs.Doozerd(t), Nodes: 1})
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, 6) // a trial mostly waits
 	for column, e := range endings {

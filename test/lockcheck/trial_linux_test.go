@@ -17,7 +17,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session/line"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
@@ -38,7 +38,7 @@ type trial struct {
 	keyboard *os.File  // the other end of its terminal
 }
 
-func newTrial(t *testing.T, c *cluster.Cluster, s start, e ending) *trial {
+func newTrial(t *testing.T, c *testbed.Cluster, s start, e ending) *trial {
 	tr := &trial{start: s, ending: e, t: t, uri: c.URI(), dir: t.TempDir()}
 	tr.unique = strings.ReplaceAll(e.name+"-"+s.name, " ", "-")
 	self, err := os.Executable()
@@ -73,7 +73,7 @@ func (tr *trial) String() string { return "log:\n" + tr.read("log") + "output:\n
 
 func (tr *trial) await(what string, ok func() bool) {
 	tr.t.Helper()
-	cluster.Eventually(tr.t, hang, what, func() (bool, string) { return ok(), tr.String() })
+	testbed.Eventually(tr.t, hang, what, func() (bool, string) { return ok(), tr.String() })
 }
 
 // doozer starts doozer in a session of its own, with the terminal tty if there is one.
@@ -154,7 +154,7 @@ func (tr *trial) firstProcess() int {
 // awaitWitness waits for the process by which the guard notices the signals of others. If
 // there is none, the trial goes on, and shows the consequences.
 func (tr *trial) awaitWitness() {
-	cluster.Poll(10*time.Second, func() (bool, string) { return len(tr.guarded()) == 2, "" })
+	testbed.Poll(10*time.Second, func() (bool, string) { return len(tr.guarded()) == 2, "" })
 }
 
 func childrenOf(parent int) (pids []int) {

@@ -1,4 +1,4 @@
-// Provider is an OpenID Connect provider for the tests of the company login, in server/page
+// Provider is an OpenID Connect provider for the tests of the company login, in server/webui
 // and test/deployment. It is a separate module, so that doozer does not depend on mockoidc.
 //
 //	provider ADDRESS

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/internal/logqueue"
+	"github.com/doozer-store/doozer/internal/sys/logqueue"
 	"github.com/doozer-store/doozer/server/boot"
 )
 

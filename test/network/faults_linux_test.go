@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 func TestFaults(t *testing.T) {
@@ -62,7 +62,7 @@ func lightLoss(l *load) {
 				l.lose(from, to, 1)
 			}
 		}
-		cluster.Eventually(l.t, duration, "the follower catches up", func() (bool, string) { return l.hasServed(l.follower, began), "" })
+		testbed.Eventually(l.t, duration, "the follower catches up", func() (bool, string) { return l.hasServed(l.follower, began), "" })
 		took := l.history.Now() - began
 		l.t.Logf("the follower has caught up after %v", took.Round(time.Second))
 		time.Sleep(duration - took)

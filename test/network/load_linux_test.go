@@ -12,8 +12,8 @@ import (
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/drill/check"
-	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 const (
@@ -75,7 +75,7 @@ func (l *load) call(ctx context.Context, h host, db *client.Client) {
 		if n%20 == 0 {
 			op.Value += strings.Repeat(" ", valueBytes)
 		}
-		cluster.Call(l.history, db, callTimeout, op)
+		testbed.Call(l.history, db, callTimeout, op)
 	}
 }
 
@@ -85,7 +85,7 @@ func (l *load) watch(db *client.Client) {
 			return // the check of the stream reports what is missing
 		}
 		l.mu.Lock()
-		l.watched = append(l.watched, check.Item{Event: cluster.EventOf(e)})
+		l.watched = append(l.watched, check.Item{Event: testbed.EventOf(e)})
 		l.mu.Unlock()
 	}
 }
@@ -103,7 +103,7 @@ func (l *load) awaitService(hosts ...host) {
 	l.t.Helper()
 	since := l.history.Now()
 	for _, h := range hosts {
-		cluster.Eventually(l.t, hangLimit, fmt.Sprintf("node %d serves", h), func() (bool, string) { return l.hasServed(h, since), "" })
+		testbed.Eventually(l.t, hangLimit, fmt.Sprintf("node %d serves", h), func() (bool, string) { return l.hasServed(h, since), "" })
 	}
 }
 
@@ -141,7 +141,7 @@ func (l *load) finish() {
 			l.t.Errorf("%s: %v", name, err)
 		}
 	}
-	cluster.Eventually(l.t, hangLimit, "the watch has all changes", func() (bool, string) {
+	testbed.Eventually(l.t, hangLimit, "the watch has all changes", func() (bool, string) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		err := check.Watch(check.Stream{Glob: loadDir + "/*", From: 1, To: ledger.Rev(), Items: l.watched}, ledger.Log())
@@ -161,7 +161,7 @@ func (l *load) ledger() *check.Ledger {
 		for ; rev+1 < e.Rev; rev++ {
 			log = append(log, check.Event{Path: "/forgotten", Rev: rev + 1})
 		}
-		log = append(log, cluster.EventOf(e))
+		log = append(log, testbed.EventOf(e))
 		rev = e.Rev
 	}
 	ledger, err := check.NewLedger(log)

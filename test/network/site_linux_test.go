@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
@@ -32,7 +32,7 @@ type site struct {
 	*router
 	options
 	hosts []host
-	nodes map[host]*cluster.Process
+	nodes map[host]*testbed.Process
 
 	// The roles before the fault.
 	leader, follower, third host
@@ -40,7 +40,7 @@ type site struct {
 
 func startSite(t *testing.T, o options) *site {
 	t.Chdir(t.TempDir())
-	s := &site{options: o, hosts: []host{1, 2, 3}, nodes: map[host]*cluster.Process{}}
+	s := &site{options: o, hosts: []host{1, 2, 3}, nodes: map[host]*testbed.Process{}}
 	s.router = startRouter(t, max(o.mtu, 1500), s.hosts)
 	if o.keys {
 		s.shell(`"$1" init $2 --key key`, programs.Doozerd(t), s.list("n%[1]d=%[2]s", " "))
@@ -50,12 +50,12 @@ func startSite(t *testing.T, o options) *site {
 		t.Cleanup(func() {
 			s.kill(h)
 			if t.Failed() {
-				t.Logf("log of node %d:\n%s", h, cluster.Tail(logOf(h), 40))
+				t.Logf("log of node %d:\n%s", h, testbed.Tail(logOf(h), 40))
 			}
 		})
 	}
 	db := s.open()
-	cluster.Eventually(t, hangLimit, "a leader", func() (bool, string) {
+	testbed.Eventually(t, hangLimit, "a leader", func() (bool, string) {
 		nodes, err := db.Status(t.Context())
 		for _, n := range nodes {
 			s.leader = max(s.leader, host(n.Leader))
@@ -100,7 +100,7 @@ func (s *site) start(h host) {
 	} else {
 		args = append(args, "--insecure", fmt.Sprintf("--name=n%d", h), "--listen="+s.addr(h)+":8046", "--cluster="+s.list("n%d=%s:8056", ","))
 	}
-	p, err := cluster.StartProcess(logOf(h), "nsenter", args...)
+	p, err := testbed.StartProcess(logOf(h), "nsenter", args...)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -152,7 +152,7 @@ func (s *site) set(db *client.Client, path string, size int) {
 // awaitWarning waits until doozer status warns about a node.
 func (s *site) awaitWarning(h host) {
 	began := time.Now()
-	cluster.Eventually(s.t, hangLimit, "status warns", func() (bool, string) {
+	testbed.Eventually(s.t, hangLimit, "status warns", func() (bool, string) {
 		cmd := exec.Command(programs.Doozer(s.t), "status")
 		cmd.Env = append(cmd.Environ(), "DOOZER_URI="+s.target())
 		out, _ := cmd.CombinedOutput()
@@ -170,14 +170,14 @@ func (s *site) linkEvents(h host) [][]string {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	runs := strings.Split(string(log), "\n--- ") // see cluster.StartProcess
+	runs := strings.Split(string(log), "\n--- ") // see testbed.StartProcess
 	return linkEvent.FindAllStringSubmatch(runs[len(runs)-1], -1)
 }
 
 // awaitLinks waits until each node has a direct link to each other.
 func (s *site) awaitLinks() {
 	for _, h := range s.hosts {
-		cluster.Eventually(s.t, hangLimit, fmt.Sprintf("node %d has all links", h), func() (bool, string) {
+		testbed.Eventually(s.t, hangLimit, fmt.Sprintf("node %d has all links", h), func() (bool, string) {
 			up := map[string]bool{}
 			for _, e := range s.linkEvents(h) {
 				delete(up, e[2])

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
@@ -57,9 +57,9 @@ func TestArm64(t *testing.T) {
 	native := programs.Doozerd(t)
 	arm := emulated(t, "doozerd")
 	armClient := emulated(t, "doozer")
-	c := cluster.Start(t, cluster.Options{
+	c := testbed.Start(t, testbed.Options{
 		Binary: native, Keys: true, History: history,
-		BeforeStart: func(c *cluster.Cluster) { c.Node("c").Use(arm) },
+		BeforeStart: func(c *testbed.Cluster) { c.Node("c").Use(arm) },
 	})
 	db := c.Client()
 	overfillHistory := func() {
@@ -69,7 +69,7 @@ func TestArm64(t *testing.T) {
 		}
 	}
 	overfillHistory()
-	c.WaitEqual(cluster.RecoverLimit)
+	c.WaitEqual(testbed.RecoverLimit)
 
 	c.Node("a").Kill() // now no write succeeds without c
 	overfillHistory()
@@ -88,5 +88,5 @@ func TestArm64(t *testing.T) {
 	c.Node("c").Use(native)
 	c.Node("c").Restart()
 	overfillHistory()
-	c.WaitEqual(cluster.RecoverLimit)
+	c.WaitEqual(testbed.RecoverLimit)
 }

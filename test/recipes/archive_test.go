@@ -25,10 +25,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/backup/archive"
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/archive"
-	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
@@ -123,7 +123,7 @@ func TestArchiveCopy(t *testing.T) {
 
 // newCopyTest starts a node and the storage, and reads the recipe.
 func newCopyTest(t *testing.T) *copyTest {
-	c := &copyTest{stage: newStageFor(t, "backup.md", cluster.Options{Nodes: 1})}
+	c := &copyTest{stage: newStageFor(t, "backup.md", testbed.Options{Nodes: 1})}
 	script, err := os.ReadFile("../../packaging/systemd/doozer-archive-copy")
 	if err != nil {
 		t.Fatal(err)
@@ -258,7 +258,7 @@ func (c *copyTest) awaitArchived() {
 		info, err := os.Stat(name)
 		return err == nil && info.ModTime().After(now)
 	}
-	cluster.Eventually(c.t, limit, "the archive grows", func() (bool, string) {
+	testbed.Eventually(c.t, limit, "the archive grows", func() (bool, string) {
 		r := c.lastRange(archiveDir)
 		marks, _ := filepath.Glob(filepath.Join(c.dir, archiveDir, "*.mark"))
 		return r.To > max(r.From, rev) && slices.ContainsFunc(marks, isNew), fmt.Sprint(r)
@@ -297,7 +297,7 @@ func (c *copyTest) uploadWhileItGrows() {
 	c.t.Helper()
 	wait := sync.OnceFunc(func() {
 		to := c.lastRange(archiveDir).To
-		cluster.Poll(limit, func() (bool, string) { return c.lastRange(archiveDir).To > to, "" })
+		testbed.Poll(limit, func() (bool, string) { return c.lastRange(archiveDir).To > to, "" })
 	})
 	hook := func() bool {
 		wait()

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -15,7 +15,7 @@ import (
 func TestArchiveCopyToDirectory(t *testing.T) {
 	need.Tier(t, need.Long)
 	need.Program(t, "rclone")
-	s := newStageFor(t, "backup.md", cluster.Options{Nodes: 1})
+	s := newStageFor(t, "backup.md", testbed.Options{Nodes: 1})
 	script, err := filepath.Abs("../../packaging/systemd/doozer-archive-copy")
 	if err != nil {
 		t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
@@ -24,7 +24,7 @@ func newEtcdStage(t *testing.T, programs ...string) *stage {
 	for _, program := range append(programs, "etcdctl") {
 		need.Program(t, program)
 	}
-	return newStageFor(t, "etcd.md", cluster.Options{Keys: true, Etcd: true})
+	return newStageFor(t, "etcd.md", testbed.Options{Keys: true, Etcd: true})
 }
 
 // useKey makes later runs of etcdctl use the key in dir, at all nodes.

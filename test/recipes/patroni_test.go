@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
 
@@ -118,7 +118,7 @@ func TestEtcdPatroni(t *testing.T) {
 		t.Fatal(wantLeases)
 	}
 	leader := s.cluster.Leader()
-	for _, n := range slices.Concat([]*cluster.Node{leader}, s.cluster.Others(leader)) { // Patroni uses any of them
+	for _, n := range slices.Concat([]*testbed.Node{leader}, s.cluster.Others(leader)) { // Patroni uses any of them
 		t.Log("node", n.Name, "hangs")
 		n.Pause()
 		time.Sleep(faultLength)

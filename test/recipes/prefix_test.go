@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
@@ -64,7 +64,7 @@ func (v *visitor) expect(status int, method, ref, body string) string {
 // behindNginx runs the example with access tokens. It returns a visitor who has not logged in,
 // and a token that may write /app and /large.
 func behindNginx(t *testing.T) (s *stage, v *visitor, token string) {
-	s = newStageFor(t, "web-team.md", cluster.Options{Keys: true, PublicWeb: true})
+	s = newStageFor(t, "web-team.md", testbed.Options{Keys: true, PublicWeb: true})
 	nodes := s.cluster.Nodes()
 	addr := loopback.Addr(t)
 	r := s.open("With access tokens", "listen 443", "listen "+addr,

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
@@ -115,7 +115,7 @@ func (s *stage) removeLast(leave func()) {
 	warnings := func() int { return strings.Count(s.run("cat log[0-9]*"), "web has no instances") }
 	before := warnings()
 	leave()
-	cluster.Eventually(s.t, limit, "render reports the empty service", func() (bool, string) { return warnings() > before, "" })
+	testbed.Eventually(s.t, limit, "render reports the empty service", func() (bool, string) { return warnings() > before, "" })
 }
 
 // balance checks a proxy at addr, which start starts when two instances of the
@@ -146,7 +146,7 @@ func (s *stage) balance(addr string, start func()) {
 		}
 	}
 	stop()
-	cluster.Eventually(s.t, limit, "only the last instance gets requests", func() (bool, string) {
+	testbed.Eventually(s.t, limit, "only the last instance gets requests", func() (bool, string) {
 		var all string
 		for range 4 {
 			all += request()

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -68,7 +68,7 @@ func (s *stage) takeOver(line string, runs func(machine string) bool) {
 	s.t.Helper()
 	await := func(machine string) {
 		s.t.Helper()
-		cluster.Eventually(s.t, limit, "the program runs on the "+machine+" machine", func() (bool, string) {
+		testbed.Eventually(s.t, limit, "the program runs on the "+machine+" machine", func() (bool, string) {
 			return runs(machine), s.read(machine + "/log")()
 		})
 	}

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
@@ -52,8 +52,8 @@ type stage struct {
 	t       *testing.T
 	dir     string
 	page    string // its name in docs
-	cluster *cluster.Cluster
-	node    *cluster.Node // the first one
+	cluster *testbed.Cluster
+	node    *testbed.Node // the first one
 	setup   string        // shell commands before each command: the directory and the environment
 	started int           // number of calls of start
 }
@@ -62,16 +62,16 @@ type stage struct {
 // to this node. Tests with a stage run in parallel, since they mostly wait.
 func newStage(t *testing.T) *stage {
 	t.Helper()
-	return newStageFor(t, "integrations.md", cluster.Options{Nodes: 1})
+	return newStageFor(t, "integrations.md", testbed.Options{Nodes: 1})
 }
 
 // newStageFor is like newStage, for any page and cluster.
-func newStageFor(t *testing.T, page string, o cluster.Options) *stage {
+func newStageFor(t *testing.T, page string, o testbed.Options) *stage {
 	t.Helper()
 	t.Parallel()
 	bin := programs.Dir(t)
 	o.Binary = filepath.Join(bin, "doozerd")
-	c := cluster.Start(t, o)
+	c := testbed.Start(t, o)
 	s := &stage{t: t, dir: t.TempDir(), page: page, cluster: c, node: c.Nodes()[0]}
 	for _, dir := range replacedDirs {
 		if err := os.MkdirAll(s.dir+dir, 0o755); err != nil {
@@ -104,13 +104,13 @@ func (s *stage) start(line string) (stop func()) {
 	s.t.Helper()
 	s.started++
 	log := filepath.Join(s.dir, fmt.Sprint("log", s.started))
-	p, err := cluster.StartProcess(log, "bash", "-c", s.setup+"exec "+line)
+	p, err := testbed.StartProcess(log, "bash", "-c", s.setup+"exec "+line)
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	stop = sync.OnceFunc(func() {
 		p.Signal(syscall.SIGTERM)
-		if _, exited := cluster.Poll(limit, func() (bool, string) { return !p.Running(), "" }); !exited {
+		if _, exited := testbed.Poll(limit, func() (bool, string) { return !p.Running(), "" }); !exited {
 			p.Kill()
 			s.t.Errorf("%s: still running %v after SIGTERM", line, limit)
 		}
@@ -127,7 +127,7 @@ func (s *stage) start(line string) (stop func()) {
 // until waits until fn returns a text that contains want.
 func (s *stage) until(want string, fn func() string) {
 	s.t.Helper()
-	cluster.Eventually(s.t, limit, "contains "+want, func() (bool, string) {
+	testbed.Eventually(s.t, limit, "contains "+want, func() (bool, string) {
 		text := fn()
 		return strings.Contains(text, want), text
 	})

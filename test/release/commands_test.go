@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 const commandsFile = "commands.txt"
@@ -104,7 +104,7 @@ func play(t *testing.T, uri string, p programs, line string) result {
 	return result{string(out), cmd.ProcessState.ExitCode()}
 }
 
-func recordCommands(t *testing.T, dir string, c *cluster.Cluster, old programs) {
+func recordCommands(t *testing.T, dir string, c *testbed.Cluster, old programs) {
 	t.Helper()
 	var out strings.Builder
 	for _, line := range commands {
@@ -135,7 +135,7 @@ var changedByRaise = map[string][]string{
 
 // replay runs a release's commands and compares what scripts depend on: the exit
 // status and the standard output, where JSON objects may have additional fields.
-func replay(t *testing.T, release string, c *cluster.Cluster, now programs) {
+func replay(t *testing.T, release string, c *testbed.Cluster, now programs) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(release, commandsFile))
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	etcdpb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
@@ -93,7 +93,7 @@ func TestEtcdKeys(t *testing.T) {
 
 // etcdNode is a node with an etcd port, and clients of that port.
 type etcdNode struct {
-	*cluster.Process
+	*testbed.Process
 	addr   string // for doozer's clients
 	kv     etcdpb.KVClient
 	leases etcdpb.LeaseClient
@@ -105,14 +105,14 @@ func startEtcd(t *testing.T, p programs, dir string) *etcdNode {
 	addr := loopback.Addr(t)
 	port := loopback.Addr(t)
 	log := filepath.Join(dir, "log")
-	process, err := cluster.StartProcess(log, p.doozerd, "--name", "a", "--data-dir", filepath.Join(dir, "a"),
+	process, err := testbed.StartProcess(log, p.doozerd, "--name", "a", "--data-dir", filepath.Join(dir, "a"),
 		"--listen", addr, "--peer-listen", loopback.Addr(t), "--web", "false", "--etcd", port)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(process.Kill)
-	cluster.Eventually(t, readLimit, "the node serves", func() (bool, string) {
-		return play(t, addr, p, "doozer get /ctl/cluster/level --timeout 1s").status == 0, cluster.Tail(log, 5)
+	testbed.Eventually(t, readLimit, "the node serves", func() (bool, string) {
+		return play(t, addr, p, "doozer get /ctl/cluster/level --timeout 1s").status == 0, testbed.Tail(log, 5)
 	})
 	conn, err := grpc.NewClient(port, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {

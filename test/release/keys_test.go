@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
@@ -74,7 +74,7 @@ func TestKeys(t *testing.T) {
 
 // keyedNode is a node that was started with its key file.
 type keyedNode struct {
-	*cluster.Process
+	*testbed.Process
 	dir, addr string
 }
 
@@ -89,14 +89,14 @@ func startKeyed(t *testing.T, p programs, dir, name string, args ...string) *key
 	n := &keyedNode{dir: dir, addr: loopback.Addr(t)}
 	log := filepath.Join(dir, name+".log")
 	var err error
-	n.Process, err = cluster.StartProcess(log, p.doozerd, append([]string{"--node", filepath.Join(dir, name+".node"), "--data-dir", filepath.Join(dir, name),
+	n.Process, err = testbed.StartProcess(log, p.doozerd, append([]string{"--node", filepath.Join(dir, name+".node"), "--data-dir", filepath.Join(dir, name),
 		"--listen", n.addr, "--peer-listen", loopback.Addr(t), "--web", "false"}, args...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(n.Kill)
-	cluster.Eventually(t, readLimit, "node "+name+" serves", func() (bool, string) {
-		return play(t, n.uri("key"), p, "doozer rev --timeout 1s").status == 0, cluster.Tail(log, 5)
+	testbed.Eventually(t, readLimit, "node "+name+" serves", func() (bool, string) {
+		return play(t, n.uri("key"), p, "doozer rev --timeout 1s").status == 0, testbed.Tail(log, 5)
 	})
 	return n
 }

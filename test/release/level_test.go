@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/store"
 )
@@ -61,7 +61,7 @@ func TestRaiseUnderOldLeader(t *testing.T) {
 			wantLevel4(t, upgraded)
 			set(upgraded, "/deep/more", "")
 			compare(t, "raised", was, cl)
-			c.WaitEqual(cluster.RecoverLimit)
+			c.WaitEqual(testbed.RecoverLimit)
 			if c.Leader() != leader {
 				t.Error("the leader has changed")
 			}

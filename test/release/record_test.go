@@ -13,7 +13,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/ring"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -21,8 +21,8 @@ const dataFile = "data.tar.gz"
 
 // settings make the recorded cluster drop old history, write several checkpoints,
 // and have log entries after the last one.
-func settings(bin string) cluster.Options {
-	return cluster.Options{Binary: bin, History: 300, CheckpointBytes: 48 << 10}
+func settings(bin string) testbed.Options {
+	return testbed.Options{Binary: bin, History: 300, CheckpointBytes: 48 << 10}
 }
 
 // TestRecord writes the directory of a release: its source, the data of a cluster
@@ -44,7 +44,7 @@ func TestRecord(t *testing.T) {
 }
 
 func recordData(t *testing.T, dir string, old programs) {
-	c := cluster.Start(t, settings(old.doozerd))
+	c := testbed.Start(t, settings(old.doozerd))
 	cl := c.Client()
 	r := rand.New(rand.NewSource(1))
 	write(t, cl, r)
@@ -92,7 +92,7 @@ func packFiles(t *testing.T, archive, dir, names string) {
 func readSettled(t *testing.T, cl *client.Client) contents {
 	t.Helper()
 	var was contents
-	cluster.Eventually(t, readLimit, "the store stops changing", func() (bool, string) {
+	testbed.Eventually(t, readLimit, "the store stops changing", func() (bool, string) {
 		before := was.rev
 		was = read(t, cl, 0)
 		return was.rev == before, fmt.Sprint("rev ", was.rev)
@@ -170,23 +170,23 @@ func rewrite(t *testing.T, cl *client.Client, r *rand.Rand, changes int) {
 
 // startHolders runs released doozer commands that hold locks, lead, wait or
 // supervise. Each of them creates files.
-func startHolders(t *testing.T, c *cluster.Cluster, old programs) []*cluster.Process {
+func startHolders(t *testing.T, c *testbed.Cluster, old programs) []*testbed.Process {
 	t.Helper()
 	out := filepath.Join(t.TempDir(), "holders.log")
-	var all []*cluster.Process
+	var all []*testbed.Process
 	for _, args := range []string{
 		"lock --ttl 3s db/migrate", "lock --ttl 3s --why upgrade db/migrate", "lock --ttl 3s -n 3 rolling", "lock --ttl 3s --read shared",
 		"elect --ttl 3s --value 10.0.0.1:80 scheduler", "run --ttl 3s --count 2 web",
 	} {
 		argv := append([]string{"-a", c.URI()}, strings.Fields(args)...)
-		p, err := cluster.StartProcess(out, old.doozer, append(argv, "--", "sleep", "600")...)
+		p, err := testbed.StartProcess(out, old.doozer, append(argv, "--", "sleep", "600")...)
 		if err != nil {
 			t.Fatal(err)
 		}
 		all = append(all, p)
-		cluster.Eventually(t, readLimit, args+" is in line", func() (bool, string) {
+		testbed.Eventually(t, readLimit, args+" is in line", func() (bool, string) {
 			lines := play(t, c.URI(), old, "doozer locks -o json; doozer run --list -o json | grep -v '\"state\":\"free\"'").output
-			return strings.Count(lines, "\n") >= len(all), lines + cluster.Tail(out, 5)
+			return strings.Count(lines, "\n") >= len(all), lines + testbed.Tail(out, 5)
 		})
 	}
 	for _, line := range []string{"doozer lock --keep reboot/rack7", "doozer redis init --group cache 10.0.0.1:6379 10.0.0.2:6379 10.0.0.3:6379"} {
@@ -198,12 +198,12 @@ func startHolders(t *testing.T, c *cluster.Cluster, old programs) []*cluster.Pro
 }
 
 // reopen starts a cluster of doozerd on a copy of a release's data.
-func reopen(t *testing.T, release, doozerd string) *cluster.Cluster {
+func reopen(t *testing.T, release, doozerd string) *testbed.Cluster {
 	t.Helper()
 	o := settings(doozerd)
 	o.Dir = t.TempDir()
 	unpack(t, filepath.Join(release, dataFile), o.Dir)
-	return cluster.Start(t, o)
+	return testbed.Start(t, o)
 }
 
 func testContext(t *testing.T) context.Context {

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
@@ -38,7 +38,7 @@ func TestRecordArchive(t *testing.T) {
 	c := reopen(t, dir, now.doozerd)
 	tmp := t.TempDir()
 	archive := filepath.Join(tmp, "archive")
-	p, err := cluster.StartProcess(filepath.Join(tmp, "log"), now.doozer, "-a", c.URI(), "archive", archive)
+	p, err := testbed.StartProcess(filepath.Join(tmp, "log"), now.doozer, "-a", c.URI(), "archive", archive)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestRecordArchive(t *testing.T) {
 	}
 	waitArchived(t, now, archive, rev)
 	p.Signal(syscall.SIGTERM)
-	cluster.Eventually(t, readLimit, "the archiver exits", func() (bool, string) { return !p.Running(), "" })
+	testbed.Eventually(t, readLimit, "the archiver exits", func() (bool, string) { return !p.Running(), "" })
 	tar := exec.Command("tar", "--format=pax", "--pax-option=delete=atime,delete=ctime",
 		"--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mtime=@0", "-c", ".")
 	tar.Dir = archive
@@ -68,7 +68,7 @@ func TestRecordArchive(t *testing.T) {
 // waitArchived waits until an archive can restore rev.
 func waitArchived(t *testing.T, now programs, archive string, rev int64) {
 	t.Helper()
-	cluster.Eventually(t, readLimit, fmt.Sprintf("the archive has rev %d", rev), func() (bool, string) {
+	testbed.Eventually(t, readLimit, fmt.Sprintf("the archive has rev %d", rev), func() (bool, string) {
 		list := play(t, "", now, "doozer archive --list -o json "+archive+" | jq .to").output
 		var to int64
 		_, err := fmt.Sscan(list, &to)
@@ -118,16 +118,16 @@ func restore(t *testing.T, now programs, archive, to string) (*client.Client, st
 	if got := play(t, "", now, fmt.Sprintf("doozerd restore --from %s %s --name a --data-dir %s/data", archive, to, dir)); got.status != 0 {
 		t.Fatalf("restore %s: status %d: %s", to, got.status, got.output)
 	}
-	p, err := cluster.StartProcess(filepath.Join(dir, "log"), now.doozerd, "--name", "a", "--data-dir", filepath.Join(dir, "data"),
+	p, err := testbed.StartProcess(filepath.Join(dir, "log"), now.doozerd, "--name", "a", "--data-dir", filepath.Join(dir, "data"),
 		"--listen", addr, "--peer-listen", loopback.Addr(t), "--web", "false")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(p.Kill)
 	var cl *client.Client
-	cluster.Eventually(t, readLimit, "the restored node serves", func() (bool, string) {
+	testbed.Eventually(t, readLimit, "the restored node serves", func() (bool, string) {
 		cl, err = client.Open(testContext(t), addr)
-		return err == nil, fmt.Sprint(err, cluster.Tail(filepath.Join(dir, "log"), 5))
+		return err == nil, fmt.Sprint(err, testbed.Tail(filepath.Join(dir, "log"), 5))
 	})
 	t.Cleanup(func() { cl.Close() })
 	return cl, addr

@@ -18,18 +18,18 @@ var parsedSentences = []struct {
 	files map[string]int
 }{
 	{"doozer cluster ready", "the link from %s to %s at ", map[string]int{
-		"server/internal/membership/links.go": 1,
-		"internal/readiness/view.go":          1,
+		"server/membership/links.go": 1,
+		"client/readiness/view.go":   1,
 	}},
-	{"a Redis agent that gets a command", `"the switch to `, map[string]int{"client/failover/policy/running.go": 6}},
+	{"a Redis agent that gets a command", `"the switch to `, map[string]int{"redis/policy/running.go": 6}},
 	{"the metrics of a Redis agent", "failsafe has no effect", map[string]int{
-		"client/failover/internal/promise/received.go": 1,
-		"client/failover/internal/promise/secret.go":   1,
-		"client/failover/web/metrics.go":               1,
+		"redis/promise/received.go":   1,
+		"redis/promise/secret.go":     1,
+		"redis/healthport/metrics.go": 1,
 	}},
-	{"the sweep of sessions", `"redis agent "`, map[string]int{"internal/livestate/agents.go": 1}},
+	{"the sweep of sessions", `"redis agent "`, map[string]int{"internal/format/livestate/agents.go": 1}},
 	{"a Redis agent after a master has stepped down", `"the other servers can't reach the master"`, map[string]int{
-		"client/failover/policy/cutoff.go": 1,
+		"redis/policy/cutoff.go": 1,
 	}},
 	{"a removed node", `"was removed from its cluster"`, map[string]int{"server/datadir/past.go": 1}},
 }

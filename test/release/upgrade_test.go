@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -57,7 +57,7 @@ func upgradeAllAtOnce(t *testing.T, release string, now programs) {
 	}
 	compare(t, "all nodes started again", was, cl)
 	readBack(t, cl, written)
-	c.WaitEqual(cluster.RecoverLimit)
+	c.WaitEqual(testbed.RecoverLimit)
 }
 
 // upgradeOneByOne replaces the nodes one by one while clients use the cluster.
@@ -77,11 +77,11 @@ func upgradeOneByOne(t *testing.T, release string, now programs) {
 		useCluster(t, c, old)
 		useCluster(t, c, now)
 		// WaitEqual fails if the trees of the nodes differ.
-		c.WaitEqual(cluster.RecoverLimit)
+		c.WaitEqual(testbed.RecoverLimit)
 	}
 	compare(t, "all nodes upgraded", was, cl)
 	readBack(t, cl, written)
-	cluster.Eventually(t, cluster.RecoverLimit, "the watch has all writes", func() (bool, string) {
+	testbed.Eventually(t, testbed.RecoverLimit, "the watch has all writes", func() (bool, string) {
 		events := seen()
 		events = slices.DeleteFunc(events, func(path string) bool { return path == "/upgrade/shell" })
 		return slices.Equal(events, written), fmt.Sprintf("written %v\nseen    %v", written, events)
@@ -89,7 +89,7 @@ func upgradeOneByOne(t *testing.T, release string, now programs) {
 }
 
 // useCluster runs a few verbs with the doozer of p.
-func useCluster(t *testing.T, c *cluster.Cluster, p programs) {
+func useCluster(t *testing.T, c *testbed.Cluster, p programs) {
 	t.Helper()
 	for _, line := range []string{
 		"doozer set /upgrade/shell x",
@@ -103,7 +103,7 @@ func useCluster(t *testing.T, c *cluster.Cluster, p programs) {
 	}
 }
 
-func stop(t *testing.T, n *cluster.Node) {
+func stop(t *testing.T, n *testbed.Node) {
 	t.Helper()
 	if status := n.Term(); status != 0 {
 		t.Errorf("node %s exited with status %d", n.Name, status)
@@ -112,7 +112,7 @@ func stop(t *testing.T, n *cluster.Node) {
 
 // writeThroughEach writes a file through each node and reads it through every node.
 // It returns the paths.
-func writeThroughEach(t *testing.T, c *cluster.Cluster, stage string) []string {
+func writeThroughEach(t *testing.T, c *testbed.Cluster, stage string) []string {
 	t.Helper()
 	var paths []string
 	for _, n := range c.Nodes() {

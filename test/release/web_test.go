@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/viewtest"
-	"github.com/doozer-store/doozer/client/failover/web"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/redis/healthport"
+	"github.com/doozer-store/doozer/redis/viewtest"
 )
 
 // pages lists the routes of the HTTP API, and the status of each page of a node and a Redis agent.
-func pages(t *testing.T, c *cluster.Cluster) []string {
+func pages(t *testing.T, c *testbed.Cluster) []string {
 	t.Helper()
 	lines := routes(t, c.Nodes()[0])
 	for _, path := range []string{
@@ -43,7 +43,7 @@ func pages(t *testing.T, c *cluster.Cluster) []string {
 
 // routes lists the routes of a node's HTTP API, and their parameters. A test of package httpapi
 // checks that openapi.json has exactly the routes that are served.
-func routes(t *testing.T, n *cluster.Node) []string {
+func routes(t *testing.T, n *testbed.Node) []string {
 	t.Helper()
 	var doc struct {
 		Paths map[string]map[string]struct {
@@ -76,7 +76,7 @@ func routes(t *testing.T, n *cluster.Node) []string {
 }
 
 // page returns a page of a node. Unlike Node.Web, it waits for a slow response.
-func page(t *testing.T, n *cluster.Node, path string) (code int, body string) {
+func page(t *testing.T, n *testbed.Node, path string) (code int, body string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(testContext(t), http.MethodGet, "http://"+n.WebAddr()+path, nil)
 	if err != nil {
@@ -103,7 +103,7 @@ func agent(node, method, path string) *httptest.ResponseRecorder {
 		v.Nodes[1].Beat = time.Now()
 	})
 	answer := httptest.NewRecorder()
-	web.Handler(web.Config{Groups: []web.Group{{Source: source, Self: node}}}).ServeHTTP(answer, httptest.NewRequest(method, path, http.NoBody))
+	healthport.Handler(healthport.Config{Groups: []healthport.Group{{Source: source, Self: node}}}).ServeHTTP(answer, httptest.NewRequest(method, path, http.NoBody))
 	return answer
 }
 
@@ -119,7 +119,7 @@ var (
 
 // metrics lists the names and labels of all metrics of doozer, because dashboards
 // and alerts depend on them. Metrics of the Go runtime are excluded.
-func metrics(t *testing.T, c *cluster.Cluster) []string {
+func metrics(t *testing.T, c *testbed.Cluster) []string {
 	t.Helper()
 	text := agent("n1", "GET", "/metrics").Body.String()
 	for _, n := range c.Nodes() {

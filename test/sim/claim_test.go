@@ -6,7 +6,7 @@ import (
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/proto/peerpb"
-	"github.com/doozer-store/doozer/server/history"
+	"github.com/doozer-store/doozer/server/timeline"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -26,30 +26,30 @@ func newClaim(n *node) {
 func (c *claim) ask() {
 	n := c.n
 	round := n.w.now
-	n.askRivals(func(rivals map[string]history.Rival) {
+	n.askRivals(func(rivals map[string]timeline.Rival) {
 		if n.claim != c {
 			return // the process was killed
 		}
-		patient := n.w.now-c.started < int64(history.ClaimPatience)
-		step, addr := history.Next(rivals, patient)
+		patient := n.w.now-c.started < int64(timeline.ClaimPatience)
+		step, addr := timeline.Next(rivals, patient)
 		switch step {
-		case history.Serve:
+		case timeline.Serve:
 			n.w.timelines.checkClaim(n, round)
 			n.w.tracef("timeline %d: the first node may serve", n.w.number())
 			n.origin.Claimed = true
 			n.mayServe = true
 			n.claim = nil
 			n.start()
-		case history.Again:
-			n.w.after(history.ClaimInterval, func() {
+		case timeline.Again:
+			n.w.after(timeline.ClaimInterval, func() {
 				if n.claim == c {
 					c.ask()
 				}
 			})
-		case history.Blocked:
+		case timeline.Blocked:
 			n.w.tracef("timeline %d: the first node can't serve beside %s", n.w.number(), addr)
 			n.kill(false)
-		case history.Lost:
+		case timeline.Lost:
 			n.supersede("the claim was lost to " + addr)
 		}
 	})
@@ -57,11 +57,11 @@ func (c *claim) ask() {
 
 // askRivals asks all rivals of n at the same time. done receives the results by
 // address.
-func (n *node) askRivals(done func(map[string]history.Rival)) {
+func (n *node) askRivals(done func(map[string]timeline.Rival)) {
 	h := n.w.timelines
 	self := n.self()
 	addrs := n.rivals()
-	out := map[string]history.Rival{}
+	out := map[string]timeline.Rival{}
 	pending := len(addrs)
 	if pending == 0 {
 		n.w.after(0, func() { done(out) })
@@ -70,13 +70,13 @@ func (n *node) askRivals(done func(map[string]history.Rival)) {
 		n.site.ask(h.siteAt(addr), func(r *doozerpb.WhoResponse, err error) {
 			switch {
 			case n.w.cfg.Wrong.NoRivals:
-				out[addr] = history.Rival{}
+				out[addr] = timeline.Rival{}
 			case err != nil:
-				out[addr] = history.Rival{State: history.Unclear}
+				out[addr] = timeline.Rival{State: timeline.Unclear}
 			case r != nil:
 				out[addr] = self.Evaluate(r)
 			default:
-				out[addr] = history.Rival{}
+				out[addr] = timeline.Rival{}
 			}
 			pending--
 			if pending == 0 {
@@ -89,20 +89,20 @@ func (n *node) askRivals(done func(map[string]history.Rival)) {
 // rivals returns the addresses of n's rivals.
 func (n *node) rivals() (addrs []string) {
 	if n.machine == nil {
-		return history.Rivals(n.w.restored.state, n.origin)
+		return timeline.Rivals(n.w.restored.state, n.origin)
 	}
-	n.machine.View(func(st *store.Store) { addrs = history.Rivals(st, n.origin) })
+	n.machine.View(func(st *store.Store) { addrs = timeline.Rivals(st, n.origin) })
 	return addrs
 }
 
 // self describes n to its rivals.
-func (n *node) self() *history.Node {
+func (n *node) self() *timeline.Node {
 	c := n.config()
 	incarnation := binary.BigEndian.AppendUint64(n.w.bootstrap[:8:8], n.id)
-	return &history.Node{
+	return &timeline.Node{
 		ID:          n.id,
 		Cluster:     c.ClusterID[:],
-		History:     history.ID{Epoch: c.Epoch, Random: n.w.bootstrap[:]},
+		History:     timeline.ID{Epoch: c.Epoch, Random: n.w.bootstrap[:]},
 		Incarnation: incarnation,
 		Origin:      n.origin,
 	}
@@ -122,10 +122,10 @@ func (h *timelines) watchRivals(n *node) {
 	incarnation := n.incarnation + 1 // of the process that starts now
 	runs := func() bool { return n.up && n.incarnation == incarnation }
 	next := time.Duration(0)
-	n.w.every(func() time.Duration { d := next; next = history.CheckInterval; return d }, func() bool {
+	n.w.every(func() time.Duration { d := next; next = timeline.CheckInterval; return d }, func() bool {
 		if runs() && len(n.rivals()) > 0 && !n.paused() {
-			n.askRivals(func(rivals map[string]history.Rival) {
-				if newer, _ := history.Check(rivals); newer != "" && runs() {
+			n.askRivals(func(rivals map[string]timeline.Rival) {
+				if newer, _ := timeline.Check(rivals); newer != "" && runs() {
 					n.supersede("a newer timeline is served at " + newer)
 				}
 			})
@@ -149,7 +149,7 @@ func (n *node) meet(other *node) bool {
 		p := n.w.node(id)
 		return p != nil && p.site.usedBesides(p) && p.site.user.up && n.w.net.open(n.id, id)
 	}
-	if n.ledSince != 0 || !history.RefusedByMajority(n.step.Members().Voters, refuses) {
+	if n.ledSince != 0 || !timeline.RefusedByMajority(n.step.Members().Voters, refuses) {
 		return false
 	}
 	n.w.tracef("timeline %d: node %d exits, because its peers' addresses belong to another timeline", n.w.number(), n.id)

@@ -8,8 +8,8 @@ import (
 
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/consensus/wal"
-	"github.com/doozer-store/doozer/server/history"
 	"github.com/doozer-store/doozer/server/state"
+	"github.com/doozer-store/doozer/server/timeline"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -78,7 +78,7 @@ func (b *backup) restore(s *site, now int64) {
 		}
 	}
 	b.w.result.Restores++
-	b.w.continueWith(st, history.OriginOf(st, b.epoch), s, now)
+	b.w.continueWith(st, timeline.OriginOf(st, b.epoch), s, now)
 }
 
 // recover begins a new timeline with the data of n, which is stopped, like 'doozerd
@@ -89,7 +89,7 @@ func (n *node) recover(now int64) {
 		return // the node has just joined; doozerd rejects its data
 	}
 	if err == nil {
-		origin := history.OriginOf(st, st.Config().Epoch)
+		origin := timeline.OriginOf(st, st.Config().Epoch)
 		st, err = state.LoadRecords(&store.Restore{Now: now, Salt: n.w.rng.Uint64()}, st.Index(), st.Snapshot)
 		if err == nil {
 			n.w.result.Recoveries++
@@ -131,8 +131,8 @@ func (n *node) loadStopped() (*store.Store, error) {
 
 // continueWith begins a new timeline that continues w with the state st. Its first
 // node runs at s.
-func (w *world) continueWith(st *store.Store, origin *history.Origin, s *site, now int64) {
-	meta, err := history.Begin(st, s.addr(), origin, now)
+func (w *world) continueWith(st *store.Store, origin *timeline.Origin, s *site, now int64) {
+	meta, err := timeline.Begin(st, s.addr(), origin, now)
 	if err != nil {
 		w.fail("%v", err)
 		return

@@ -121,7 +121,7 @@ func (n *node) header() *doozerpb.Header {
 	return h
 }
 
-// register publishes the address of a node, like server/internal/membership/register.go.
+// register publishes the address of a node, like server/membership/register.go.
 func (n *node) register() {
 	if !n.up || !n.serving || n.ledSince == 0 || n.paused() || n.superseded || !slices.Contains(memberIDs(n.step.Members()), n.id) {
 		return

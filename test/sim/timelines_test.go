@@ -5,7 +5,7 @@ import (
 	"time"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/server/history"
+	"github.com/doozer-store/doozer/server/timeline"
 )
 
 // timelines restores and recovers a cluster at bad moments. Each restore or
@@ -32,7 +32,7 @@ const (
 	// if all nodes can reach each other and no process is started or stopped by
 	// operators. A node needs up to CheckInterval until it asks its rivals. The
 	// answers can take dialTimeout and whoTimeout.
-	settleLimit = history.CheckInterval + dialTimeout + whoTimeout + time.Second
+	settleLimit = timeline.CheckInterval + dialTimeout + whoTimeout + time.Second
 	// returnTime is the time during which old nodes return after the last fault.
 	returnTime = 30 * time.Second
 	// maxTimelines limits the number of restores and recoveries in a run.
@@ -218,8 +218,8 @@ func (h *timelines) newest() *world {
 }
 
 // id returns the identity of a restored timeline.
-func (w *world) id() history.ID {
-	return history.ID{Epoch: w.restored.state.Config().Epoch, Random: w.bootstrap[:]}
+func (w *world) id() timeline.ID {
+	return timeline.ID{Epoch: w.restored.state.Config().Epoch, Random: w.bootstrap[:]}
 }
 
 // checkHeader checks that the header of a response has the epoch of its timeline, by

@@ -16,7 +16,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/internal/wait"
+	"github.com/doozer-store/doozer/internal/sys/wait"
 )
 
 const (

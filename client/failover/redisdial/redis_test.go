@@ -14,8 +14,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/redistest"
-	"github.com/doozer-store/doozer/client/failover/viewtest"
+	"github.com/doozer-store/doozer/redis/redistest"
+	"github.com/doozer-store/doozer/redis/viewtest"
 )
 
 // TestClientGoesOn checks with real servers that a client continues after each

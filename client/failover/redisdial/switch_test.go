@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/viewtest"
+	"github.com/doozer-store/doozer/redis/viewtest"
 )
 
 // During a switch, a dial waits for the new master.

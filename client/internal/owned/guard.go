@@ -12,8 +12,8 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/internal/livestate"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/format/livestate"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // closeGrace is the time for a closed session to delete its own files. After that,

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
-	"github.com/doozer-store/doozer/internal/transfer"
+	"github.com/doozer-store/doozer/internal/sys/transfer"
 )
 
 // Conn is a connection with the monitor of its streams.

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/doozer-store/doozer/internal/sleep"
-	"github.com/doozer-store/doozer/internal/transfer"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
+	"github.com/doozer-store/doozer/internal/sys/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 

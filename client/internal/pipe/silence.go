@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/doozer-store/doozer/internal/timing"
 )
 
 // MaxSilence bounds how long a pending call stays at a silent node after its response
@@ -13,7 +15,7 @@ import (
 // call's Delay. The call goes to another node, provided that one responds.
 // A node is not silent while a transfer makes progress, or pauses for up to maxPause. The
 // times of sessions depend on this bound.
-const MaxSilence = 2 * time.Second
+const MaxSilence = timing.MaxSilence
 
 const (
 	// A Monitor pings a node whose message is overdue by pingAfter. If the ping is

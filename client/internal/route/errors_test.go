@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/doozer-store/doozer/internal/memnet"
+	"github.com/doozer-store/doozer/internal/sys/memnet"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 

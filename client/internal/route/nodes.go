@@ -20,7 +20,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/internal/keys"
-	"github.com/doozer-store/doozer/internal/names"
+	"github.com/doozer-store/doozer/internal/sys/names"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 

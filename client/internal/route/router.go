@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // A janitor does the work of one session that outlasts a call of Enter.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // suspects returns the entries whose sessions a waiter watches: the one directly ahead. Entries

@@ -9,7 +9,7 @@ const maxKeyFile = 8 << 20
 export const isFile = (path) => nodejs?.getBuiltinModule('node:fs').statSync(path, { throwIfNoEntry: false })?.isFile()
 
 /**
- * Reads a text file as the Go package internal/usertext does. Editors and shells on Windows may save a byte-order mark,
+ * Reads a text file as the Go package internal/format/usertext does. Editors and shells on Windows may save a byte-order mark,
  * UTF-16 and CR LF. UTF-16 without a mark is recognized by a first character that is ASCII.
  * @param {string} path
  */

@@ -1,4 +1,4 @@
-// Sessions, which own locks and registrations. client/session/web/PROTOCOL.md specifies the protocol.
+// Sessions, which own locks and registrations. client/session/httpsession/PROTOCOL.md specifies the protocol.
 
 import { DoozerError, LockLostError, NotFoundError, UnavailableError } from './errors.js'
 import { Queue, Queues } from './queue.js'

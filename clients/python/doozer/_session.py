@@ -1,4 +1,4 @@
-"""Sessions: how a process proves that it is alive. See client/session/web."""
+"""Sessions: how a process proves that it is alive. See client/session/httpsession."""
 
 from __future__ import annotations
 

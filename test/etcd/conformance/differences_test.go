@@ -17,7 +17,7 @@ import (
 // These requests are never generated:
 //
 //   - Those above doozer's limits, and those for members, users and maintenance. The tests of
-//     server/internal/etcd cover them.
+//     server/etcd cover them.
 //   - Grants without an id, and leases short enough to expire. Their results are random.
 //   - Locks and campaigns that have to wait, or whose key exists. The port writes that key
 //     again, and etcd only if its value changes.

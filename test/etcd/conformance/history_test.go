@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/etcd/tests/v3/robustness/report"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/internal/format/etcdfile"
 )
 
 // history is doozer's history in the form that etcd's checker needs. The checker expects the

@@ -18,7 +18,7 @@ import (
 	clusterverbs "github.com/doozer-store/doozer/cmd/doozer/internal/cluster"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/files"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/lock"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/keys"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
@@ -91,7 +91,7 @@ func TestRealAccess(t *testing.T) {
 
 // tokens checks that a program without a client certificate, such as grpcurl, is
 // identified by its token.
-func tokens(t *testing.T, c *cluster.Cluster, admin string) {
+func tokens(t *testing.T, c *testbed.Cluster, admin string) {
 	inv := program.Do(admin, "", clitest.Words(t, "access add tool --read /s/* --token")...)
 	token := strings.TrimSpace(inv.Stdout.String())
 	if inv.Status != 0 || len(token) < 26 {
@@ -178,7 +178,7 @@ type sharingRow struct {
 
 // locksOfOthers checks that a client can't end the session of another identity, and
 // that its own locks work meanwhile.
-func locksOfOthers(t *testing.T, c *cluster.Cluster, mail, shop string) {
+func locksOfOthers(t *testing.T, c *testbed.Cluster, mail, shop string) {
 	t.Helper()
 	release := filepath.Join(t.TempDir(), "release")
 	held := make(chan int, 1)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/internal/format/etcdfile"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/store"
 )

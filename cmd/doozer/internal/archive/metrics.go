@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/doozer-store/doozer/client/archive"
+	"github.com/doozer-store/doozer/backup/archive"
 )
 
 // archiveMetrics returns the metrics of an archiver. copyStamp is the value of --copy-stamp.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/doozer-store/doozer/client/archive"
+	"github.com/doozer-store/doozer/backup/archive"
 	"github.com/doozer-store/doozer/internal/testutil/reference"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
-	"github.com/doozer-store/doozer/internal/memory"
+	"github.com/doozer-store/doozer/internal/sys/memory"
 	"github.com/doozer-store/doozer/store"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
-	"github.com/doozer-store/doozer/internal/usertext"
+	"github.com/doozer-store/doozer/internal/format/usertext"
 	"github.com/doozer-store/doozer/store"
 )
 

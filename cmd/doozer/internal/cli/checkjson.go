@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/doozer-store/doozer/internal/usertext"
+	"github.com/doozer-store/doozer/internal/format/usertext"
 )
 
 // CheckJSON warns if the name of a file ends with .json, but its value is not JSON. That is no

@@ -8,8 +8,8 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/internal/backoff"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/backoff"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // WithClient runs fn with a client of the store. --timeout limits the whole call.

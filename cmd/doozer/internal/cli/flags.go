@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/internal/duration"
+	"github.com/doozer-store/doozer/internal/format/duration"
 )
 
 // Flag types. Each rejects a bad value while the command line is parsed, so that it

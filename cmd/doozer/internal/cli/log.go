@@ -5,7 +5,7 @@ import (
 	"io"
 	"log/slog"
 
-	"github.com/doozer-store/doozer/internal/logqueue"
+	"github.com/doozer-store/doozer/internal/sys/logqueue"
 )
 
 // Log returns the writer for the verb's own lines on stderr. Each call of Write takes one line.

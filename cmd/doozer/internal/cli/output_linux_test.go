@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/client/archive"
+	"github.com/doozer-store/doozer/backup/archive"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // Holder is a real doozer process that runs a command under a lock.
@@ -86,7 +86,7 @@ func (h *Holder) HasExited() bool {
 // and returns the log. It fails if a holder in who exits first.
 func AwaitLog(t *testing.T, file string, word string, n int, who ...*Holder) []string {
 	t.Helper()
-	state, ok := cluster.Poll(2*Patience, func() (bool, string) {
+	state, ok := testbed.Poll(2*Patience, func() (bool, string) {
 		over := slices.ContainsFunc(who, (*Holder).HasExited)
 		text, _ := os.ReadFile(file + ".log")
 		if strings.Contains(string(text), "overlap") {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
@@ -72,26 +72,26 @@ func Server(t *testing.T) string {
 }
 
 // StartReal starts n nodes with additional flags, and waits until they are ready.
-func StartReal(t *testing.T, n int, flags ...string) *cluster.Cluster {
+func StartReal(t *testing.T, n int, flags ...string) *testbed.Cluster {
 	t.Helper()
-	return cluster.Start(t, cluster.Options{Binary: Server(t), Nodes: n, Args: flags})
+	return testbed.Start(t, testbed.Options{Binary: Server(t), Nodes: n, Args: flags})
 }
 
 // StartKeyed starts n nodes with keys. It returns the cluster and the admin's key.
-func StartKeyed(t *testing.T, n int) (*cluster.Cluster, string) {
+func StartKeyed(t *testing.T, n int) (*testbed.Cluster, string) {
 	t.Helper()
-	c := cluster.Start(t, cluster.Options{Binary: Server(t), Nodes: n, Keys: true})
+	c := testbed.Start(t, testbed.Options{Binary: Server(t), Nodes: n, Keys: true})
 	return c, c.KeyFile()
 }
 
-// Until is cluster.Eventually with a limit that only a hang exceeds.
-func Until(c *cluster.Cluster, what string, ok func() (bool, string)) {
+// Until is testbed.Eventually with a limit that only a hang exceeds.
+func Until(c *testbed.Cluster, what string, ok func() (bool, string)) {
 	c.TB().Helper()
-	cluster.Eventually(c.TB(), Patience, what, ok)
+	testbed.Eventually(c.TB(), Patience, what, ok)
 }
 
 // Pause suspends the only node, and waits until it no longer responds.
-func Pause(c *cluster.Cluster) {
+func Pause(c *testbed.Cluster) {
 	c.Node("a").Pause()
 	Until(c, "the node is silent", func() (bool, string) {
 		code, body := c.Node("a").Web("/healthz")
@@ -100,14 +100,14 @@ func Pause(c *cluster.Cluster) {
 }
 
 // KillAll kills all nodes.
-func KillAll(c *cluster.Cluster) {
+func KillAll(c *testbed.Cluster) {
 	for _, n := range c.Nodes() {
 		n.Kill()
 	}
 }
 
 // StartOn moves dir to the place of a stopped node's data, and starts the node.
-func StartOn(t *testing.T, n *cluster.Node, dir string) {
+func StartOn(t *testing.T, n *testbed.Node, dir string) {
 	t.Helper()
 	n.Wipe()
 	if err := os.Rename(dir, n.DataDir()); err != nil {
@@ -129,7 +129,7 @@ func Doozerd(t *testing.T, status int, args ...string) string {
 }
 
 // AwaitMembers waits until the output of 'doozer cluster' matches want.
-func (p Program) AwaitMembers(c *cluster.Cluster, want string) {
+func (p Program) AwaitMembers(c *testbed.Cluster, want string) {
 	c.TB().Helper()
 	re := regexp.MustCompile(`(?s:` + want + `)`)
 	Until(c, "the members are "+want, func() (bool, string) {

@@ -9,13 +9,13 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // RealStore is a real node to which a test writes random changes.
 type RealStore struct {
-	*cluster.Cluster
+	*testbed.Cluster
 	DB   *client.Client
 	Rand *rand.Rand // only for the test's goroutine
 	t    *testing.T

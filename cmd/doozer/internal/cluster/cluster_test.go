@@ -10,7 +10,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/files"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 var program = clitest.Of(Register, files.Register)
@@ -124,7 +124,7 @@ func TestServerVersions(t *testing.T) {
 	})
 }
 
-func must(t *testing.T, c *cluster.Cluster, line string) {
+func must(t *testing.T, c *testbed.Cluster, line string) {
 	t.Helper()
 	if inv := program.Do(c.URI(), "", clitest.Words(t, line)...); inv.Status != cli.StatusDone {
 		t.Fatalf("%s: %d, %s", line, inv.Status, inv.Stderr.String())

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/readiness"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
-	"github.com/doozer-store/doozer/internal/readiness"
 )
 
 // The addresses that a user names may belong to several clusters. Each cluster may

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/readiness"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
-	"github.com/doozer-store/doozer/internal/readiness"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 )
 

@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/readiness"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
-	"github.com/doozer-store/doozer/internal/duration"
-	"github.com/doozer-store/doozer/internal/readiness"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/format/duration"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // readyPause is the time between two checks of cluster ready --wait.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
-	"github.com/doozer-store/doozer/internal/txnjson"
+	"github.com/doozer-store/doozer/internal/format/txnjson"
 )
 
 // parseScript parses a transaction in lines of this form:

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // TestRealElect kills the leader repeatedly. Each time, another candidate becomes
@@ -67,7 +67,7 @@ func TestRealElect(t *testing.T) {
 }
 
 // leaderPid returns the process id of the holder with this token.
-func leaderPid(t *testing.T, c *cluster.Cluster, token string) int {
+func leaderPid(t *testing.T, c *testbed.Cluster, token string) int {
 	t.Helper()
 	inv := program.Do(c.URI(), "", "locks", "x", "-o", "json")
 	for line := range strings.Lines(inv.Stdout.String()) {

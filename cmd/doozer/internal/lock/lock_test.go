@@ -17,7 +17,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/files"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -134,7 +134,7 @@ func overlapBatch(t *testing.T, r *relay, target, name string, from, to int) {
 // the first holder may already have lost the lock, so that the client holds it.
 func awaitWaiter(t *testing.T, target, lock, file string, h *clitest.Holder) {
 	t.Helper()
-	state, ok := cluster.Poll(2*clitest.Patience, func() (bool, string) {
+	state, ok := testbed.Poll(2*clitest.Patience, func() (bool, string) {
 		inv := program.Do(target, "", "locks", lock)
 		text, _ := os.ReadFile(file + ".log")
 		return strings.Contains(inv.Stdout.String(), " waiting ") || strings.Count(string(text), "begin ") > 1, inv.Stdout.String() + inv.Stderr.String()

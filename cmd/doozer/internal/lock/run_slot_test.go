@@ -14,7 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
-	"github.com/doozer-store/doozer/internal/backoff"
+	"github.com/doozer-store/doozer/internal/sys/backoff"
 )
 
 func TestRunBackoff(t *testing.T) {

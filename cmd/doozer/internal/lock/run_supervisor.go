@@ -14,8 +14,8 @@ import (
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
-	"github.com/doozer-store/doozer/internal/backoff"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/sys/backoff"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // supervisor runs a command while it holds a slot. The goroutine of supervise owns

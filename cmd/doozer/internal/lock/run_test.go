@@ -11,11 +11,11 @@ import (
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // runs returns the output of 'run --list' for a name.
-func runs(t *testing.T, c *cluster.Cluster, name string) (rows []runJSON) {
+func runs(t *testing.T, c *testbed.Cluster, name string) (rows []runJSON) {
 	t.Helper()
 	inv := program.Do(c.URI(), "", "run", "--list", name, "-o", "json")
 	for l := range strings.Lines(inv.Stdout.String()) {
@@ -30,7 +30,7 @@ func runs(t *testing.T, c *cluster.Cluster, name string) (rows []runJSON) {
 
 // untilRuns waits until --list shows slots 1 and up in these states, and the given
 // number of standby machines.
-func untilRuns(t *testing.T, c *cluster.Cluster, name string, standby int, states ...string) (slots []runJSON) {
+func untilRuns(t *testing.T, c *testbed.Cluster, name string, standby int, states ...string) (slots []runJSON) {
 	t.Helper()
 	clitest.Until(c, fmt.Sprintf("%s: %v and %d stand by", name, states, standby), func() (bool, string) {
 		rows := runs(t, c, name)
@@ -133,7 +133,7 @@ func TestRealRun(t *testing.T) {
 
 // recounted changes the number of instances from two to three, one supervisor at a
 // time.
-func recounted(t *testing.T, c *cluster.Cluster, file string, byPid map[int]*clitest.Holder) {
+func recounted(t *testing.T, c *testbed.Cluster, file string, byPid map[int]*clitest.Holder) {
 	t.Helper()
 	other := func(args ...string) *clitest.Holder {
 		return clitest.StartHolder(t, c.URI(), file, "", append([]string{"run", "--count", "3", "--ttl", "10m"}, args...)...)

@@ -15,9 +15,9 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/httpsession"
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
-	"github.com/doozer-store/doozer/client/session/web"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
@@ -74,7 +74,7 @@ func TestOverlappingWaitsPassDeadHolder(t *testing.T) {
 			t.Fatal(err)
 		}
 		dead.Client.Cut()
-		go web.Sweep(t.Context(), st.Client(), func() bool { return true })
+		go httpsession.Sweep(t.Context(), st.Client(), func() bool { return true })
 		var acquired atomic.Int64
 		var jobs sync.WaitGroup
 		for range 25 {

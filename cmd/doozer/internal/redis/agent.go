@@ -18,10 +18,10 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/agent"
-	"github.com/doozer-store/doozer/client/failover/agents"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/redis/agent"
+	"github.com/doozer-store/doozer/redis/agenthost"
 )
 
 // agentFlags are the flags of redis agent.
@@ -176,7 +176,7 @@ func (c *command) redisAgent(ctx context.Context, f *agentFlags) error {
 	log, dropped := c.QueueLogger(level)
 	// Otherwise go-redis would also log the connection errors that the agent logs.
 	redis.SetLogger(&logging.VoidLogger{})
-	cfg := agents.Config{Logger: log, DroppedLines: dropped}
+	cfg := agenthost.Config{Logger: log, DroppedLines: dropped}
 	for _, p := range places {
 		a, err := f.config(p, log)
 		if err != nil {
@@ -201,7 +201,7 @@ func (c *command) redisAgent(ctx context.Context, f *agentFlags) error {
 	if err := f.listen(&cfg); err != nil {
 		return err
 	}
-	err = agents.Run(ctx, cfg)
+	err = agenthost.Run(ctx, cfg)
 	if errors.Is(err, agent.ErrBadConfig) || errors.Is(err, failover.ErrBadName) {
 		return cli.Usagef("%w", err)
 	}
@@ -248,7 +248,7 @@ func (f tlsFiles) peers(log *slog.Logger) (*tls.Config, error) {
 }
 
 // listen opens all ports. If one can't be opened, it closes the others.
-func (f *agentFlags) listen(cfg *agents.Config) (err error) {
+func (f *agentFlags) listen(cfg *agenthost.Config) (err error) {
 	if f.sentinel.listen != "" {
 		cfg.MaxClients = int(f.maxClients)
 		var files syscall.Rlimit

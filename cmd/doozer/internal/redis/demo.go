@@ -18,12 +18,12 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/agent"
-	"github.com/doozer-store/doozer/client/failover/agents"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
-	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
+	"github.com/doozer-store/doozer/redis/agent"
+	"github.com/doozer-store/doozer/redis/agenthost"
 )
 
 // demoJSON is the result of the demo.
@@ -67,11 +67,11 @@ func (c *command) redisDemo(ctx context.Context) error {
 		return err
 	}
 	redis.SetLogger(&logging.VoidLogger{})
-	err = cluster.RunSolo("demo", dir, nil, func(t cluster.TB) {
+	err = testbed.RunSolo("demo", dir, nil, func(t testbed.TB) {
 		ctx, cancel := context.WithTimeoutCause(ctx, demoLimit, fmt.Errorf("not done after %v", demoLimit))
 		defer cancel()
 		ctx, stop := context.WithCancelCause(ctx)
-		d := demo{command: c, t: t, stop: stop, servers: map[string]*cluster.Process{}}
+		d := demo{command: c, t: t, stop: stop, servers: map[string]*testbed.Process{}}
 		d.start(ctx, doozerd, server)
 		d.run(ctx)
 	})
@@ -81,11 +81,11 @@ func (c *command) redisDemo(ctx context.Context) error {
 // demo is a group on this machine. The cleanup of t stops all its parts.
 type demo struct {
 	*command
-	t       cluster.TB
+	t       testbed.TB
 	stop    context.CancelCauseFunc // ends the demo early
 	db      *client.Client
 	group   *failover.Follower
-	servers map[string]*cluster.Process // by node
+	servers map[string]*testbed.Process // by node
 	ports   []string                    // the agents' Sentinel ports
 }
 
@@ -97,13 +97,13 @@ func (d *demo) check(err error) {
 
 // start starts the group. Its agents run in this process, until ctx is done.
 func (d *demo) start(ctx context.Context, doozerd, server string) {
-	d.db = cluster.Start(d.t, cluster.Options{Binary: doozerd}).Client()
+	d.db = testbed.Start(d.t, testbed.Options{Binary: doozerd}).Client()
 	_, err := failover.Init(ctx, d.db, "demo", failover.NewConf(3))
 	d.check(err)
 	d.group, err = failover.Follow(ctx, d.db, "demo")
 	d.check(err)
 	d.t.Cleanup(func() { d.group.Close() })
-	free, err := cluster.NewPorts()
+	free, err := testbed.NewPorts()
 	d.check(err)
 	d.t.Cleanup(free.Close)
 	for _, name := range []string{"a", "b", "c"} {
@@ -111,23 +111,23 @@ func (d *demo) start(ctx context.Context, doozerd, server string) {
 		d.check(err)
 		host, port, _ := net.SplitHostPort(addr)
 		dir := d.t.TempDir()
-		d.servers[name], err = cluster.StartProcess(filepath.Join(dir, "log"), server, "--bind", host, "--port", port, "--dir", dir, "--replicaof", host, "0")
+		d.servers[name], err = testbed.StartProcess(filepath.Join(dir, "log"), server, "--bind", host, "--port", port, "--dir", dir, "--replicaof", host, "0")
 		d.check(err)
 		d.t.Cleanup(d.servers[name].Kill)
 		for !d.listens(ctx, addr) && sleep.For(ctx, time.Millisecond) == nil {
 			if !d.servers[name].Running() {
-				d.t.Fatalf("%s has exited: %s", server, cluster.Tail(filepath.Join(dir, "log"), 1))
+				d.t.Fatalf("%s has exited: %s", server, testbed.Tail(filepath.Join(dir, "log"), 1))
 			}
 		}
 		lis, err := net.Listen("tcp", host+":0")
 		d.check(err)
 		d.ports = append(d.ports, lis.Addr().String())
-		cfg := agents.Config{
+		cfg := agenthost.Config{
 			Agents: []agent.Config{{Group: "demo", Name: name, Redis: addr, Announce: addr, Dir: dir}}, Sentinel: lis,
 			Open: func(context.Context) (session.Store, error) { return d.db, nil },
 		}
 		var wg sync.WaitGroup
-		wg.Go(func() { d.stop(agents.Run(ctx, cfg)) })
+		wg.Go(func() { d.stop(agenthost.Run(ctx, cfg)) })
 		d.t.Cleanup(wg.Wait)
 	}
 }

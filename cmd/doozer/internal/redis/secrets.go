@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
-	"github.com/doozer-store/doozer/internal/stall"
-	"github.com/doozer-store/doozer/internal/usertext"
-	"github.com/doozer-store/doozer/internal/wholefile"
+	"github.com/doozer-store/doozer/internal/format/usertext"
+	"github.com/doozer-store/doozer/internal/sys/stall"
+	"github.com/doozer-store/doozer/internal/sys/wholefile"
 )
 
 // reloading returns a function that calls read each time, so that the file can

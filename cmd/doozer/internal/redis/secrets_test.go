@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/doozer-store/doozer/client/failover/redistest"
+	"github.com/doozer-store/doozer/redis/redistest"
 )
 
 // handshake performs a TLS handshake between two configurations, and returns the

@@ -18,8 +18,8 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/web"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/redis/healthport"
 )
 
 // Errors of status. With errDeadRedisMaster, the master accepts writes only until
@@ -213,7 +213,7 @@ func (c *command) askAgents(ctx context.Context, group string, given []string) e
 // askGroup completes g with the reports of its agents. The others may have replaced a
 // master whose view is stale, so it does not count as the master.
 func (c *command) askGroup(ctx context.Context, g *groupJSON) {
-	answers := make([]web.Answer, len(g.Nodes))
+	answers := make([]healthport.Answer, len(g.Nodes))
 	var wg sync.WaitGroup
 	for i, n := range g.Nodes {
 		wg.Go(func() {
@@ -249,7 +249,7 @@ func (c *command) askGroup(ctx context.Context, g *groupJSON) {
 }
 
 // ask reads the report of one agent.
-func (c *command) ask(ctx context.Context, addr, group string, a *web.Answer) error {
+func (c *command) ask(ctx context.Context, addr, group string, a *healthport.Answer) error {
 	if addr == "" {
 		return errors.New("it has no --web port")
 	}

@@ -7,9 +7,9 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/viewtest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/redis/viewtest"
 )
 
 func TestOnlyAHealthyGroupIsGreen(t *testing.T) {

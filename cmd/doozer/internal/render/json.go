@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/doozer-store/doozer/internal/usertext"
+	"github.com/doozer-store/doozer/internal/format/usertext"
 )
 
 // parseJSON is the function json of templates.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/doozer-store/doozer/internal/wholefile"
+	"github.com/doozer-store/doozer/internal/sys/wholefile"
 )
 
 // checkTarget returns an error if name can't be replaced atomically: a device, a

@@ -13,7 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/ring"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
-	"github.com/doozer-store/doozer/internal/usertext"
+	"github.com/doozer-store/doozer/internal/format/usertext"
 )
 
 // planJSON is the output of plan -o json.

@@ -13,7 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/queue"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
-	"github.com/doozer-store/doozer/internal/duration"
+	"github.com/doozer-store/doozer/internal/format/duration"
 )
 
 // exitPeek describes the exit statuses of peek.

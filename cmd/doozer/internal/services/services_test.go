@@ -19,7 +19,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/files"
-	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/store"
@@ -201,7 +201,7 @@ func TestRealFlag(t *testing.T) {
 // awaitFlagTimeout changes the flag "on" while a program keeps using its earlier value.
 // The timeout also limits the requests before the wait, so it grows until it expires
 // during the wait.
-func awaitFlagTimeout(t *testing.T, c *cluster.Cluster) {
+func awaitFlagTimeout(t *testing.T, c *testbed.Cluster) {
 	t.Helper()
 	for timeout := 200 * time.Millisecond; ; timeout *= 2 {
 		inv := program.Do(c.URI(), "", "flag", "set", "on", "no", "--wait", "web", "--timeout", timeout.String())

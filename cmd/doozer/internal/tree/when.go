@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/doozer-store/doozer/backup/archive"
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/archive"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/fileset"
 )

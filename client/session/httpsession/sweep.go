@@ -1,0 +1,153 @@
+package httpsession
+
+import (
+	"context"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/owned"
+	"github.com/doozer-store/doozer/client/internal/recipe"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/internal/format/livestate"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
+)
+
+// Sweep is the cluster's sweep. It ends the sessions that have expired, by the rule of
+// session.Challenge. Once a minute, it deletes the files that they have left behind. It returns
+// when ctx is done, or when due reports false and no such files remain.
+//
+// Sessions end on a separate goroutine, so no number of files delays that. Errors are ignored,
+// because the next round tries again.
+func Sweep(ctx context.Context, st session.Store, due func() bool) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	wg.Go(func() { endSessions(ctx, st) })
+	rounds := time.Tick(sweepInterval)
+	for more := false; more || due(); {
+		select {
+		case <-rounds:
+			more = deleteLeftovers(ctx, st)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// endSessions ends expired sessions until ctx is done. Unlike in session.Sweep, a round doesn't
+// wait for its verdicts. So a session with a TTL of an hour delays the end of no other.
+func endSessions(ctx context.Context, st session.Store) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	suspects := tasks[suspect]{ctx: ctx, wg: &wg}
+	var seen map[string]sighting
+	for {
+		list, _ := recipe.List(ctx, st, livestate.SessionGlob())
+		seen = sightings(list, seen)
+		for _, id := range quietSessions(ctx, st, list, seen) {
+			suspects.keep(id, 2*session.MaxTTL, func() suspect { return suspect{st, id} })
+		}
+		if sleep.For(ctx, quietTime) != nil {
+			return
+		}
+	}
+}
+
+// A suspect is a session that is watched until it sends a heartbeat or expires.
+type suspect struct {
+	st session.Store
+	id string
+}
+
+func (s suspect) run(ctx context.Context) { _, _ = session.Challenge(ctx, s.st, s.id) }
+
+// A sighting is the rev of a session, and the time for which the lists have shown that rev.
+type sighting struct {
+	rev   int64
+	quiet time.Duration
+}
+
+// sightings returns a sighting for each path in list, given the result for the previous list.
+func sightings(list []client.File, before map[string]sighting) map[string]sighting {
+	seen := make(map[string]sighting, len(list))
+	for _, f := range list {
+		s := sighting{rev: f.Rev}
+		if last := before[f.Path]; last.rev == f.Rev {
+			s.quiet = last.quiet + quietTime
+		}
+		seen[f.Path] = s
+	}
+	return seen
+}
+
+// quietSessions returns the ids of the sessions that can expire, and have been quiet for maxQuiet,
+// or for more than a sixth of their TTL. That spares most live sessions with long TTLs, and still
+// ends a dead one within 2*quietTime and 1.2 TTL. It omits the current sessions of Redis agents.
+func quietSessions(ctx context.Context, st session.Store, list []client.File, seen map[string]sighting) (ids []string) {
+	var agents []string
+	for _, f := range list {
+		quiet := seen[f.Path].quiet
+		if quiet == 0 || livestate.KindOf(f.Path, f.Value) != livestate.Sessions {
+			continue
+		}
+		r, err := session.ParseRecord(f.Value)
+		switch {
+		case err != nil || r.Kept():
+		case quiet <= r.TTL()/6 && quiet < maxQuiet:
+		case strings.HasPrefix(r.Who, livestate.AgentPrefix): // a group's files could name anybody's session
+			agents = append(agents, path.Base(f.Path))
+		default:
+			ids = append(ids, path.Base(f.Path))
+		}
+	}
+	return append(ids, withoutAgents(ctx, st, agents)...)
+}
+
+// withoutAgents returns ids without the current sessions of Redis agents, or none after an error.
+// Agents end each other's sessions. If all of them are cut off from the store, their master may
+// still be serving, and the end of its session would close its gate when they return.
+//
+// A group names one session for each server and one for its master, so only those can remain.
+func withoutAgents(ctx context.Context, st session.Store, ids []string) []string {
+	if len(ids) == 0 {
+		return nil
+	}
+	agents := make(map[string]bool)
+	for _, glob := range livestate.AgentGlobs() {
+		files, err := recipe.List(ctx, st, glob)
+		if err != nil {
+			return nil
+		}
+		for _, f := range files {
+			agents[livestate.AgentSession(f.Path, f.Value)] = true
+		}
+	}
+	return slices.DeleteFunc(ids, func(id string) bool { return agents[id] })
+}
+
+// deleteLeftovers deletes files whose sessions are gone, and reports whether some may remain.
+// Instances of services go a third at a time.
+func deleteLeftovers(ctx context.Context, st session.Store) (more bool) {
+	w := &writeRecorder{Store: st}
+	err := errors.Join(owned.DeleteOrphans(ctx, w), line.DeleteUnused(ctx, st))
+	return w.wrote || recipe.Transient(err)
+}
+
+// A writeRecorder is a store for one goroutine. It records whether a transaction has succeeded.
+type writeRecorder struct {
+	session.Store
+	wrote bool
+}
+
+func (w *writeRecorder) Txn(ctx context.Context, t client.Txn) (int64, error) {
+	rev, err := w.Store.Txn(ctx, t)
+	w.wrote = w.wrote || err == nil
+	return rev, err
+}

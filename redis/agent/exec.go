@@ -1,0 +1,340 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/redis/policy"
+)
+
+// do executes an action that was chosen for the view v.
+func (a *Agent) do(ctx context.Context, v *failover.View, act policy.Action) error {
+	r := &v.Register
+	own := &a.state.own
+	if r.State == failover.Promoting && r.Node == a.cfg.Name && a.promoted != v.Epoch {
+		a.promoted = v.Epoch
+		if own.Restarted || r.AcceptedLoss || own.ReplID != r.ReplID {
+			a.fenceAbsent(ctx, v)
+		}
+	}
+	switch act.Kind {
+	case policy.CloseGate:
+		a.gate.close(act.Why)
+		a.state.expire()
+		if !a.state.own.Dead {
+			a.gate.awaitShut()
+		}
+		return nil
+	case policy.OpenGate:
+		return a.gate.open(ctx, v)
+	case policy.WriteRegister:
+		return a.write(ctx, v, act)
+	case policy.FreezeAndBid:
+		return a.bid(ctx, v)
+	case policy.Promote:
+		return a.promote(ctx, v)
+	case policy.Replicate:
+		return a.replicate(ctx, v, act.Addr)
+	case policy.Fence:
+		return a.leaveAddress(ctx, v)
+	case policy.Save:
+		if err := a.checkMaster(ctx, v); err != nil {
+			return err
+		}
+		return a.rescue.save(ctx, v, a.failures.n)
+	case policy.ShutOld:
+		a.old.shutOff(ctx, v, act.Addr)
+		return nil
+	case policy.HandOver:
+		return a.handOver(ctx, v, act)
+	case policy.Kill:
+		return a.kill(ctx, v, act.Addr)
+	case policy.Refuse:
+		return a.refuse(ctx, v, act.Why)
+	}
+	return fmt.Errorf("unknown action %q", act.Kind)
+}
+
+// write writes the register, provided that the conditions of the decision still
+// hold.
+func (a *Agent) write(ctx context.Context, v *failover.View, act policy.Action) error {
+	if !act.Next.Writable() || act.Next.Node != a.cfg.Name {
+		if a.state.own.Up && a.gate.isOpen() && !a.state.own.Ending {
+			a.gate.shut(act.Why) // the master steps down while it accepts writes
+		}
+		a.gate.close(act.Why)
+	}
+	a.gate.attachAhead(ctx, v, act)
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	t := client.Txn{Do: []client.Op{client.SetOp(a.paths.Register(), act.Next.Encode())}, Message: message(act)}
+	if v.Epoch == 0 {
+		t.If = append(t.If, client.Missing(a.paths.Register()))
+	} else {
+		t.If = append(t.If, client.Unchanged(a.paths.Register(), v.Epoch))
+	}
+	for _, id := range act.Live {
+		t.If = append(t.If, client.Exists(session.PathOf(id)))
+	}
+	for _, id := range act.Gone {
+		t.If = append(t.If, client.Missing(session.PathOf(id)))
+	}
+	for _, id := range act.Drop {
+		f, err := a.sessionsOf(a.cfg.Name).Get(ctx, session.PathOf(id))
+		switch {
+		case err == nil:
+			t.If = append(t.If, client.Unchanged(f.Path, f.Rev))
+			t.Do = append(t.Do, client.DelOp(f.Path))
+		case !errors.Is(err, client.ErrNotExist):
+			return err
+		}
+	}
+	if act.Hist != nil {
+		t.Do = append(t.Do, client.SetOp(a.paths.Hist(act.Hist.Epoch), act.Hist.Encode()))
+	}
+	if act.Next.State == failover.Electing {
+		t.Do = append(t.Do, a.floor.op(v))
+	}
+	if act.Down {
+		s := failover.Stat{Role: failover.RoleDown, Gate: "closed", RunID: a.state.own.RunID, Epoch: v.Epoch, At: time.Now().UnixMilli()}
+		t.Do = append(t.Do, client.SetOp(a.paths.Stat(a.cfg.Name), s.Encode()))
+	}
+	if act.DropCmd && v.Cmd != nil {
+		t.If = append(t.If, client.Unchanged(a.paths.Cmd(), v.Cmd.Rev))
+		t.Do = append(t.Do, client.DelOp(a.paths.Cmd()))
+	}
+	rev, err := a.commit(ctx, t)
+	if err != nil {
+		a.gate.dropReady()
+		return err
+	}
+	if act.Hist != nil {
+		a.clean(rev)
+	}
+	return nil
+}
+
+func message(act policy.Action) string {
+	return strings.TrimSpace(string(act.Next.State) + " " + act.Next.Node + ": " + act.Why)
+}
+
+// bid freezes the data of Redis and writes a bid. A master is not fenced but only
+// made to reject writes, so that data that no other server has can still be read
+// from it.
+func (a *Agent) bid(ctx context.Context, v *failover.View) error {
+	a.gate.close("election")
+	// The replicas of a new group are ungated, and a switch may promote one before its agent knows.
+	if a.state.own.Master || a.state.info.ungated() {
+		if err := a.redis.rejectWrites(ctx); err != nil {
+			return err
+		}
+	}
+	if !a.state.own.Master && !a.state.own.Fenced {
+		if err := a.follow(ctx, fenceAddr); err != nil {
+			return err
+		}
+	}
+	if err := a.state.reread(ctx, v); err != nil {
+		return err
+	}
+	id, _ := a.tracker.current()
+	b := a.state.positions.Bid(v, &a.state.own)
+	b.Session = id
+	b.Priority = a.setup.priority()
+	b.CantSave = a.denied() != ""
+	if a.state.soundness.now.Unsound {
+		b.Unsound = true
+		b.Priority = 0
+	}
+	if b.Restarted && !b.Live && !b.Log && b.Keys > 0 {
+		save, err := a.redis.get(ctx, "save")
+		if err != nil {
+			return err
+		}
+		b.Leftover = save == ""
+	}
+	_, err := a.commit(ctx, client.Txn{
+		If: []client.Cond{client.Unchanged(a.paths.Register(), v.Epoch), client.Exists(session.PathOf(id))},
+		Do: []client.Op{client.SetOp(a.paths.Bid(v.Epoch, a.cfg.Name), b.Encode()), a.floor.op(v)},
+	})
+	if err == nil {
+		a.log.Info("bid", "epoch", v.Epoch, "replid", b.ReplID, "offset", b.Offset, "keys", b.Keys, "aof", b.Log, "aof_outdated", b.Old)
+	}
+	return err
+}
+
+// promote makes Redis a master that rejects writes until the gate is open.
+func (a *Agent) promote(ctx context.Context, v *failover.View) error {
+	if err := a.redis.blockWrites(ctx, v); err != nil {
+		return err
+	}
+	if !a.state.own.Master {
+		if err := a.redis.promote(ctx); err != nil {
+			return err
+		}
+	}
+	if err := a.state.reread(ctx, v); err != nil {
+		return err
+	}
+	if !a.state.own.Backlog {
+		if err := a.redis.makeBacklog(ctx); err != nil {
+			return err
+		}
+		return a.state.reread(ctx, v)
+	}
+	return nil
+}
+
+// fenceAbsent is for a promotion that does not simply continue the last master's
+// history. It fences the servers of nodes that have not bid, since the store may not
+// know their roles. A replica of this Redis may have more data, and must not copy it.
+// A master may have been promoted by hand or after a backup, and must reject writes.
+func (a *Agent) fenceAbsent(ctx context.Context, v *failover.View) {
+	var wg sync.WaitGroup
+	for i := range v.Nodes {
+		n := &v.Nodes[i]
+		if n.Name == a.cfg.Name || slices.ContainsFunc(v.Bids, func(b failover.Bid) bool { return b.Node == n.Name }) {
+			continue
+		}
+		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, shutLimit)
+			defer cancel()
+			s := a.redis.at(n.Addr)
+			defer s.close()
+			in, err := s.info(ctx, "replication")
+			switch {
+			case err != nil:
+				return
+			case in["role"] == "master":
+				err = s.shutOff(ctx)
+			case in.own().Source == a.cfg.Announce && a.state.own.Restarted:
+				err = s.fence(ctx)
+			}
+			if err != nil {
+				a.log.Warn("can't fence a server that has not bid", "server", n.Name, "err", err)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// replicate makes Redis a replica of the master. If it was a master, its state is
+// read again first, since it may have accepted more writes until the gate closed.
+func (a *Agent) replicate(ctx context.Context, v *failover.View, addr string) error {
+	if a.state.own.Master {
+		if err := a.redis.rejectWrites(ctx); err != nil {
+			return err
+		}
+		if err := a.state.reread(ctx, v); err != nil {
+			return err
+		}
+		if a.state.own.Master && policy.Alone(v, &a.state.own) && !a.rescue.done(v.Epoch) {
+			return nil // its data must be saved first
+		}
+	}
+	if err := a.checkMaster(ctx, v); err != nil {
+		return err
+	}
+	a.state.expire()
+	a.left = leaving{}
+	return a.follow(ctx, addr)
+}
+
+// leaving names a process that the agent has taken off the address of an epoch's master.
+type leaving struct {
+	epoch int64
+	runID string
+}
+
+// leaveAddress fences a replica whose master has left its address.
+func (a *Agent) leaveAddress(ctx context.Context, v *failover.View) error {
+	a.state.expire()
+	err := a.follow(ctx, fenceAddr)
+	if err == nil {
+		a.left = leaving{v.Epoch, a.state.own.RunID}
+	}
+	return err
+}
+
+// follow makes Redis a replica of addr. The clients of a master have to look up the
+// new one. Those of a replica stay connected, unless one would get an error.
+func (a *Agent) follow(ctx context.Context, addr string) error {
+	if in, err := a.redis.info(ctx, "clients"); err == nil && !a.state.own.Master && in.int("blocked_clients") == 0 {
+		return a.redis.replicaOf(ctx, addr)
+	}
+	_, err := a.redis.demote(ctx, addr)
+	return err
+}
+
+// checkMaster returns an error unless the master in the register is running with its
+// history. The view may be outdated: the master may be lost, or have restarted with
+// less data.
+func (a *Agent) checkMaster(ctx context.Context, v *failover.View) error {
+	r := &v.Register
+	in, err := a.redis.infoAt(ctx, r.Addr, "replication")
+	if err == nil && (in["role"] != "master" || in["master_replid"] != r.ReplID) {
+		err = errors.New("it is not the master in the register")
+	}
+	if err != nil {
+		return fmt.Errorf("follow %s: %w", r.Addr, err)
+	}
+	return nil
+}
+
+// kill kills a Redis that hangs. If the process resumed instead, it would first
+// execute the writes that are waiting in its connections. Before kill sends the
+// signal, it checks that the Redis at heir still has the data, and that the store is
+// available for an election.
+//
+// A Redis with writes that the heir lacks is spared. It is then replaced like one that can't be
+// killed, and if it resumes, its agent saves them.
+func (a *Agent) kill(ctx context.Context, v *failover.View, heir string) error {
+	a.gate.close("Redis hangs")
+	in, err := a.redis.infoAt(ctx, heir, "replication")
+	if err == nil && (in["master_replid"] != v.Register.ReplID || in["master_sync_in_progress"] == "1") {
+		err = errors.New("it has another replication ID")
+	}
+	if err == nil {
+		err = a.floor.publish(ctx, v)
+	}
+	if err != nil {
+		return fmt.Errorf("redis was not killed, because %s can't take over: %w", heir, err)
+	}
+	p := a.probe.get()
+	if _, written := a.gate.progress(v.Register.ReplID); written > in.int("master_repl_offset") {
+		a.killer.spare(&p, "it has writes that the next master lacks")
+		return nil
+	}
+	return a.killer.kill(ctx, &p)
+}
+
+// refuse rejects the operator's command with a reason.
+func (a *Agent) refuse(ctx context.Context, v *failover.View, why string) error {
+	c := *v.Cmd
+	c.Done, c.Error = true, why
+	_, err := a.commit(ctx, client.Txn{
+		If: []client.Cond{client.Unchanged(a.paths.Cmd(), c.Rev)},
+		Do: []client.Op{client.SetOp(a.paths.Cmd(), c.Encode())},
+	})
+	return err
+}
+
+// clean deletes the bids of past elections and the oldest entries of the history,
+// in the background.
+func (a *Agent) clean(epoch int64) {
+	a.wg.Go(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), callLimit)
+		defer cancel()
+		if err := failover.Clean(ctx, a.cfg.Store, a.cfg.Group, epoch); err != nil {
+			a.log.Debug("deleting old files failed", "err", err)
+		}
+	})
+}

@@ -1,0 +1,173 @@
+package agent
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
+	"github.com/doozer-store/doozer/redis/policy"
+	"github.com/doozer-store/doozer/redis/position"
+)
+
+// floor is the position that the next master must have reached (failover.Held). The
+// master's agent raises it and publishes it. During an outage of the store, its
+// requests for promises carry the floor to the other agents. They keep it on disk,
+// and publish it with their next bid. Only the loop uses floor, except for current, raise, run,
+// record and unrecorded.
+type floor struct {
+	*env
+	// progress is replica.Gate.Progress of the last gate.
+	progress func(replid string) (received, written int64)
+	// stopped is the epoch in which the agent has shut its gate for good, or zero.
+	stopped int64
+
+	next failover.Held // the master's position at the time at
+	at   time.Time
+
+	mu    sync.Mutex // guards known
+	known failover.Held
+	// writing keeps an older floor from replacing a newer one on disk.
+	writing sync.Mutex
+}
+
+func openFloor(e *env) *floor {
+	return &floor{env: e, known: position.Load[failover.Held](e.records, floorFile)}
+}
+
+// current returns the known floor.
+func (f *floor) current() failover.Held {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.known
+}
+
+// raise raises the known floor to h, and returns it.
+func (f *floor) raise(h failover.Held) failover.Held {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if h.ReplID != "" && (h.ReplID != f.known.ReplID || h.Offset > f.known.Offset) {
+		f.known = h
+	}
+	return f.known
+}
+
+// update raises and publishes the floor if o is the state of the master. Each position
+// becomes the floor after a third of max_lag_s, and remains it for another third. The
+// last third is for a master that is cut off, and accepts writes until its session
+// ends. If the data is final, the position becomes the floor at once.
+func (f *floor) update(ctx context.Context, v *failover.View, o *policy.Own, final bool) {
+	if r := &v.Register; !r.Writable() || r.RunID != o.RunID || r.ReplID != o.ReplID || !o.Master {
+		return
+	}
+	if o.Ending && o.GateOpen {
+		f.awaitGate(ctx, o)
+	}
+	now := f.withoutPings(failover.Held{ReplID: o.ReplID, Offset: o.Offset, Empty: o.Keys == 0})
+	switch age := time.Duration(v.Conf.MaxLagS) * time.Second / 3; {
+	case final:
+		f.raise(now)
+	case f.next.ReplID != now.ReplID:
+		f.next = now
+		f.at = time.Now()
+	case age > 0 && time.Since(f.at) >= age:
+		f.raise(f.withoutPings(f.next))
+		f.next = now
+		f.at = time.Now()
+	}
+	if n, _ := v.Node(f.cfg.Name); v.Fresh && f.held(v) != n.Held {
+		if err := f.publish(ctx, v); err != nil {
+			f.log.Warn("publishing the position of the master failed", "err", err)
+		}
+	}
+}
+
+// estimate returns the state of a master that is too slow to report it, but may still accept
+// writes. last is its last known state.
+func (f *floor) estimate(last policy.Own) *policy.Own {
+	if _, written := f.progress(last.ReplID); written > last.Offset {
+		last.Offset = written
+		last.Keys = 1 // unknown, so it must not count as empty
+	}
+	return &last
+}
+
+// awaitGate waits until the gate has received the stream up to the position of o. INFO
+// can overtake the stream, and withoutPings would then count the last pings as writes.
+func (f *floor) awaitGate(ctx context.Context, o *policy.Own) {
+	ctx, cancel := context.WithTimeout(ctx, lagLimit)
+	defer cancel()
+	for ctx.Err() == nil {
+		received, _ := f.progress(o.ReplID)
+		if received == 0 || received >= o.Offset { // zero means that the gate can't tell
+			return
+		}
+		_ = sleep.For(ctx, lagPoll)
+	}
+}
+
+// withoutPings moves a position back to the last write before it, if the gate has seen
+// where that is. A server that lacks only pings has lost nothing.
+func (f *floor) withoutPings(h failover.Held) failover.Held {
+	if received, written := f.progress(h.ReplID); received >= h.Offset {
+		h.Offset = min(h.Offset, written)
+	}
+	return h
+}
+
+// held returns what the node's file has to contain.
+func (f *floor) held(v *failover.View) failover.Held {
+	n, _ := v.Node(f.cfg.Name)
+	h := f.current()
+	if h.ReplID != v.Register.ReplID || h.ReplID == n.Held.ReplID && h.Offset < n.Held.Offset {
+		return n.Held
+	}
+	h.Instance = f.instance
+	h.Stopped = f.stopped
+	return h
+}
+
+// op returns the write that publishes the floor.
+func (f *floor) op(v *failover.View) client.Op {
+	return client.SetOp(f.paths.Held(f.cfg.Name), f.held(v).Encode())
+}
+
+// publish writes the floor to the store, unless the register has changed.
+func (f *floor) publish(ctx context.Context, v *failover.View) error {
+	ctx, cancel := context.WithTimeout(ctx, floorLimit)
+	defer cancel()
+	_, err := f.commit(ctx, client.Txn{If: []client.Cond{client.Unchanged(f.paths.Register(), v.Epoch)}, Do: []client.Op{f.op(v)}})
+	return err
+}
+
+// run writes the floor to disk while the store is not available, until ctx is done. The loop
+// can't do that, because the promises continue while it saves a copy.
+func (f *floor) run(ctx context.Context) {
+	failing := false
+	for sleep.For(ctx, checkEvery) == nil {
+		if f.f.View().Fresh && f.unrecorded() == nil {
+			continue
+		}
+		err := f.record()
+		if err != nil && !failing {
+			f.log.Warn("recording the position of the master failed", "err", err)
+		}
+		failing = err != nil
+	}
+}
+
+// record writes the floor to disk.
+func (f *floor) record() error {
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	h := f.current()
+	if h.ReplID == "" {
+		return nil
+	}
+	return f.records.Store(floorFile, h)
+}
+
+// unrecorded returns the error that keeps the floor from the disk.
+func (f *floor) unrecorded() error { return f.records[floorFile].Err() }

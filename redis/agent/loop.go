@@ -1,0 +1,317 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/internal/sys/backoff"
+	"github.com/doozer-store/doozer/internal/sys/wait"
+	"github.com/doozer-store/doozer/redis/policy"
+)
+
+// loop checks the state, decides and acts. After stopped is done, it returns once
+// the node is not the master or can't hand over. It returns an error if the node
+// can't take part.
+func (a *Agent) loop(stopped context.Context) error {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(stopped))
+	defer cancel(nil)
+	a.wg.Go(func() { cancel(a.awaitReplacement(ctx)) })
+	acting, interrupt := context.WithCancel(ctx)
+	defer interrupt()
+	a.wg.Go(func() { interruptAfterStop(acting, stopped, interrupt) })
+	idle := "" // the last reason for doing nothing
+	for ctx.Err() == nil {
+		if stopped.Err() != nil {
+			a.departure.begin(time.Now())
+		}
+		if a.departure.late(time.Now()) {
+			return nil
+		}
+		changed := a.f.Changed()
+		v := a.f.View()
+		a.hook.notify(&v)
+		a.observe(ctx, &v)
+		if err := a.register(ctx, &v); err != nil {
+			return err
+		}
+		// The registration may have replaced v by a newer view.
+		if a.age.update(&v, time.Now()) {
+			a.log.Info("epoch", "epoch", v.Epoch, "state", v.Register.State, "master", v.Register.Node, "why", v.Register.Why)
+		}
+		id, _ := a.tracker.current()
+		a.challenges.update(ctx, &v, id)
+		a.gate.prepareForSwitch(ctx, &v)
+		s := a.situation(v)
+		act := a.decide(&s)
+		a.publish(a.statusNote(&s, &act))
+		if act.Kind == policy.Idle {
+			if act.Why != "" && act.Why != idle {
+				a.log.Info("waiting", "why", act.Why)
+			}
+			idle = act.Why
+			if a.departure.begun() && a.leave(ctx, &s) {
+				return nil
+			}
+			a.rest(stopped, changed, act.After)
+			continue
+		}
+		if a.cfg.Step != nil {
+			if err := a.cfg.Step(act); err != nil {
+				return err
+			}
+		}
+		if act.Kind != policy.FreezeAndBid {
+			a.log.Info(string(act.Kind), "state", act.Next.State, "node", act.Node+act.Next.Node, "why", act.Why, "epoch", v.Epoch)
+		}
+		if err := a.doUnlessPromised(acting, &v, act); err != nil {
+			a.retry(ctx, changed, act, err)
+		} else {
+			a.failures.clear()
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// decide returns the next action. It adds what policy.Decide can't know: that a record is
+// late, and better reasons.
+func (a *Agent) decide(s *policy.Situation) policy.Action {
+	act := policy.Decide(*s)
+	if act.Kind == policy.OpenGate && a.state.positions.Correcting() {
+		return policy.Action{Kind: policy.Idle, After: recordPoll, Why: "waiting for the disk of the agent's --dir"}
+	}
+	a.killer.explain(&a.state.own, &act)
+	if id, _ := a.tracker.current(); act.Kind == policy.Idle && s.Session == "" && id != "" {
+		act.Why = s.Own.Absent()
+	}
+	return act
+}
+
+// retry logs the error of a failed action, and waits before the next attempt.
+func (a *Agent) retry(ctx context.Context, changed <-chan struct{}, act policy.Action, err error) {
+	a.state.expire()
+	pause, news := a.failures.add(err)
+	if news {
+		a.log.Warn("action failed", "action", act.Kind, "err", err)
+	}
+	if errors.Is(err, client.ErrRevMismatch) {
+		pause = retryAfter // the view will soon include the write of a faster agent
+	}
+	a.rest(ctx, changed, pause)
+}
+
+// statusNote returns the Note for the node's published state: what keeps the node
+// from taking part.
+func (a *Agent) statusNote(s *policy.Situation, act *policy.Action) string {
+	r := &s.View.Register
+	follows := r.Writable() && r.Node != a.cfg.Name
+	switch {
+	case a.state.problem != "":
+		return a.state.problem
+	case a.state.cannotLoad(&s.View, &a.registration.node) != "":
+		return a.state.cannotLoad(&s.View, &a.registration.node)
+	case act.Kind == policy.Save && a.rescue.copies.why != "":
+		return a.rescue.copies.why
+	case act.Kind != policy.Idle && a.failures.persist():
+		return string(act.Kind) + ": " + a.failures.last
+	case act.Kind == policy.Save:
+		return "it is saving data that the master may lack; if that never ends, check the disk and the log of Redis"
+	case r.State == failover.Electing && act.Kind == policy.Idle && a.killer.absent(&a.state.own) != "":
+		return a.killer.absent(&a.state.own)
+	case s.Own.Denied != "" && !s.Own.Master:
+		return "Redis would reject writes: " + s.Own.Denied
+	case act.Kind != policy.Idle || follows && s.Own.Up && !s.Own.Loading:
+		return ""
+	}
+	return act.Why
+}
+
+// doUnlessPromised executes an action unless a promise to the master rules it out.
+func (a *Agent) doUnlessPromised(ctx context.Context, v *failover.View, act policy.Action) error {
+	do := func() error { return a.do(ctx, v, act) }
+	if act.Kind != policy.WriteRegister || !v.Register.Writable() || v.Register.Session == a.registration.node.Session {
+		return do()
+	}
+	return a.promises.Replace(v, do)
+}
+
+// rest waits until something happens, or for d. If the agent is not stopping yet, it
+// also returns when ctx is done.
+func (a *Agent) rest(ctx context.Context, changed <-chan struct{}, d time.Duration) {
+	if d <= 0 || d > checkEvery {
+		d = checkEvery
+	}
+	done := ctx.Done()
+	if a.departure.begun() {
+		done = nil
+	}
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-changed:
+	case <-a.woken:
+		a.state.expire()
+	case <-done:
+	case <-t.C:
+		// Read the state of Redis again after each timeout.
+		a.state.expire()
+	}
+}
+
+// situation returns the input of policy.Decide.
+func (a *Agent) situation(v failover.View) policy.Situation {
+	id, valid := a.tracker.current()
+	now := time.Now()
+	s := policy.Situation{
+		View: v, Name: a.cfg.Name, Session: id, Own: a.state.own, SinceAuto: time.Duration(1<<62 - 1), Now: now.UnixMilli(),
+		// The promises of all other agents are as good as a valid session.
+		Valid: valid || a.promises.Protects(v.Epoch),
+		Saved: a.rescue.done(v.Epoch), Leaving: a.departure.wants(), Hold: !a.promises.MayReplace(&v),
+	}
+	if a.registration.node.Session != id {
+		s.Session = "" // the node is not registered with this session yet
+	}
+	if n, ok := v.Node(a.cfg.Name); ok {
+		s.Successor = n.Instance == a.instance && n.Session == id && v.Register.Session != id
+	}
+	s.Since, s.SinceBid = a.age.ages(now)
+	s.SwitchFailed, s.SwitchError = a.handover.failure(v.Epoch, now)
+	s.OldAsked = a.old.asked == v.Epoch
+	s.OldShut = a.old.shut.Load() == v.Epoch
+	for _, h := range slices.Backward(v.History) {
+		if h.Auto {
+			s.SinceAuto = max(0, now.Sub(time.UnixMilli(h.Ended)))
+			break
+		}
+	}
+	s.Own.GateOpen = a.gate.isOpen()
+	s.Own.Slow = a.probe.slow()
+	s.Own.Denied = a.denied()
+	s.Occupant = a.witness.saw(v.Epoch).occupant
+	s.HasLeft = a.left == leaving{v.Epoch, s.Own.RunID}
+	s.GateOffset, _ = a.gate.progress(v.Register.ReplID)
+	if a.setup.login.refused && !s.Own.Master && slices.ContainsFunc(v.Nodes, a.acceptsLogin) {
+		// It could win an election, but not open its gate. A master's gate is open already.
+		s.Own.Problem = cmp.Or(s.Own.Problem, a.setup.login.note)
+	}
+	return s
+}
+
+// denied returns policy.Own.Denied.
+func (a *Agent) denied() string {
+	return cmp.Or(a.probe.get().denied, a.state.positions.Denied(&a.state.own))
+}
+
+// observe reads the state of Redis if that is due.
+func (a *Agent) observe(ctx context.Context, v *failover.View) {
+	p := a.probe.get()
+	own := &a.state.own
+	if p.dead || p.hung || !p.up && p.runID == "" {
+		o := policy.Own{Dead: p.dead, Hung: p.hung, RunID: p.runID, Silent: p.why}
+		if p.hung {
+			o.Dead = a.killer.ended == p.runID
+			o.NoKill = a.killer.obstacle(&p)
+			o.Killable = o.NoKill == ""
+			o.Spared = a.killer.off
+		}
+		a.state.lose(o)
+		return
+	}
+	master := v.Register.Writable() && v.Register.Node == a.cfg.Name
+	// Before the gate opens, Redis must have been promoted, and a recent full copy recorded.
+	opening := master && !a.gate.isOpen()
+	if !opening && !a.state.readAt.IsZero() && time.Since(a.state.readAt) < checkEvery && p.runID == own.RunID {
+		return
+	}
+	if err := a.state.reread(ctx, v); err != nil {
+		a.log.Debug("Redis did not respond", "err", err)
+		a.state.silence(wait.Reason(err))
+		if busy := wait.TimedOut(err) || redis.HasErrorPrefix(err, "BUSY"); !busy {
+			own.Link = "" // so that no election waits for it
+		}
+		if a.gate.isOpen() {
+			now := a.floor.estimate(*own)
+			a.state.recordOffset(now)
+			a.floor.update(ctx, v, now, false)
+		}
+		return
+	}
+	a.killer.tried = ""
+	if own.Ending && !master {
+		// Only a master has something left to do: hand over. Without a link, no election waits for it.
+		a.state.silence("it is shutting down")
+		own.Link = ""
+		return
+	}
+	a.setup.run(ctx, v, a.gate.isOpen())
+	if err := a.gate.check(ctx, v); err != nil {
+		a.log.Warn("adjusting the gate failed", "err", err)
+	}
+	a.state.catchUp(ctx, v)
+	own.GateOpen = a.gate.isOpen()
+	a.state.recordPosition(v)
+	a.state.mendHole(ctx)
+	if !v.Fresh {
+		a.state.recordOrigin(v, own)
+	}
+	// While the gate can't be open, the master's data is final.
+	id, _ := a.tracker.current()
+	a.floor.update(ctx, v, own, own.Ending || id != v.Register.Session)
+}
+
+// epochAge records when the agent first saw the current register and its first bid. Only
+// the loop uses it.
+type epochAge struct {
+	epoch int64     // rev of the register
+	since time.Time // when it was first seen
+	bid   time.Time // when the first bid was seen; zero if there is none
+}
+
+// update is called with each view. It returns true if the register is new.
+func (s *epochAge) update(v *failover.View, now time.Time) (fresh bool) {
+	fresh = v.Epoch != s.epoch || s.since.IsZero()
+	if fresh {
+		*s = epochAge{epoch: v.Epoch, since: now}
+	}
+	if s.bid.IsZero() && len(v.Bids) > 0 && v.Register.State == failover.Electing {
+		s.bid = now
+	}
+	return fresh
+}
+
+// ages returns the time since the register and the first bid were first seen.
+// sinceBid is -1 if there is no bid.
+func (s *epochAge) ages(now time.Time) (since, sinceBid time.Duration) {
+	if s.bid.IsZero() {
+		return now.Sub(s.since), -1
+	}
+	return now.Sub(s.since), now.Sub(s.bid)
+}
+
+// failures are the consecutive actions that failed. Only the loop uses them.
+type failures struct {
+	n    int
+	last string // error of the last one
+}
+
+// add records a failed action. It returns the pause before the next attempt, and
+// whether the error differs from the last one.
+func (f *failures) add(err error) (pause time.Duration, news bool) {
+	f.n++
+	text := err.Error()
+	news = text != f.last
+	f.last = text
+	return backoff.Backoff{Min: retryAfter, Max: retryMax}.Pause(f.n), news
+}
+
+// clear is called after an action that succeeded.
+func (f *failures) clear() { *f = failures{} }
+
+// persist reports whether so many actions failed that others should know.
+func (f *failures) persist() bool { return f.n >= tellAfter }

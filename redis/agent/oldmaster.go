@@ -1,0 +1,135 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/internal/sys/backoff"
+	"github.com/doozer-store/doozer/redis/policy"
+	"github.com/doozer-store/doozer/redis/replica"
+)
+
+// oldMaster does to the Redis of a lost master what its own agent no longer can. Only the
+// loop uses asked.
+type oldMaster struct {
+	*env
+	asked int64        // the last epoch in which it was asked to reject writes
+	shut  atomic.Int64 // the last epoch in which it has confirmed that it does
+}
+
+// shutOff makes the old master at addr reject writes, and disconnects its clients,
+// in the background. If the lost master's agent hangs, the gate can still
+// be open for a while.
+func (o *oldMaster) shutOff(ctx context.Context, v *failover.View, addr string) {
+	epoch := v.Epoch
+	o.asked = epoch
+	o.wg.Go(func() {
+		old := o.redis.at(addr)
+		defer old.close()
+		if err := old.shutOff(ctx); err != nil {
+			o.log.Info("can't reach the old master", "addr", addr, "err", err)
+			return
+		}
+		o.shut.Store(epoch)
+		o.wake()
+	})
+}
+
+// run keeps clients away from old masters without an agent, until ctx is done. It keeps looking,
+// since such a server can come back into reach at any time.
+func (o *oldMaster) run(ctx context.Context) {
+	pause := backoff.Backoff{Min: keepOutFirst, Max: keepOutMax}
+	for ctx.Err() == nil {
+		v := o.f.View()
+		var found atomic.Bool
+		var wg sync.WaitGroup
+		for _, n := range v.Nodes {
+			if abandoned(&v, n.Name) {
+				wg.Go(func() { found.CompareAndSwap(false, o.keepOut(ctx, &n)) })
+			}
+		}
+		wg.Wait()
+		if !found.Load() {
+			pause.Reset()
+		}
+		resting, cancel := context.WithTimeout(ctx, pause.Fail())
+		_, _ = o.f.Wait(resting, func(now failover.View) bool { return now.Epoch != v.Epoch }) // or until the timeout
+		cancel()
+	}
+}
+
+// abandoned reports whether the server of a node has no agent, while another one is the master.
+// During a pause, the operator may be assigning roles by hand. After a restore, the register may
+// name a master that this server has replaced.
+func abandoned(v *failover.View, name string) bool {
+	r := &v.Register
+	n, ok := v.Node(name)
+	led := r.State == failover.Running && v.MasterAlive && !v.Conf.Paused && !v.Restored()
+	return led && ok && !n.Alive && n.Addr != r.Addr
+}
+
+// keepOut reports whether the server of n is an old master. If so, it fences that server and
+// disconnects its clients. The server must not follow the new master, since it may have writes
+// that only its own agent can save.
+//
+// It is repeated, because a client that looked up the master too early can connect at any time.
+//
+// An agent that returns promotes its server to save those writes, and a late fence would spoil
+// that. So the check and the fence share a connection, which the fence of another agent closes.
+func (o *oldMaster) keepOut(ctx context.Context, n *failover.NodeView) bool {
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	target := o.redis.target
+	target.Addr = n.Addr
+	c, err := replica.Open(ctx, target)
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	text, err := c.Do(ctx, "INFO", "replication")
+	own := parseInfo(text).own()
+	if err != nil || !o.isOldMaster(ctx, c, n, &own) {
+		return false
+	}
+	// As in server.demote, the commands share a packet.
+	commands := [][]string{{"CLIENT", "KILL", "TYPE", "normal"}, {"CLIENT", "KILL", "TYPE", "pubsub"}}
+	if own.Master {
+		o.log.Info("demote the old master, whose agent is gone", "server", n.Name)
+		commands = append(commands, []string{"REPLICAOF", fenceHost, fencePort})
+	}
+	err = c.DoAll(ctx, commands...)
+	if errors.Is(err, replica.ErrRefused) {
+		o.log.Warn("can't keep clients away from the old master", "server", n.Name, "err", err)
+	}
+	return true
+}
+
+// isOldMaster reports whether the server at c, whose state is own, is certainly a master that the
+// group has replaced. It must have the mark of n's agent, since the address may belong to another
+// process by now, or the process to another group. And the store must confirm the view, which may
+// not show that n's agent has returned, or that n has become the master again.
+func (o *oldMaster) isOldMaster(ctx context.Context, c *replica.Conn, n *failover.NodeView, own *policy.Own) bool {
+	v := o.f.View()
+	demoted := own.Fenced && n.Name == v.Register.Prev
+	ours := (own.Master || demoted) && policy.Knows(&v, own)
+	if !ours || !abandoned(&v, n.Name) {
+		return false
+	}
+	list, _ := c.Do(ctx, "CONFIG", "GET", markSetting) // after an error, there is no mark
+	_, text, _ := strings.Cut(list, "\n")
+	m, _ := parseMark(text)
+	if m.instance != n.Instance || m.group != o.cfg.Group {
+		return false
+	}
+	return o.unchanged(ctx, o.paths.Register(), v.Epoch) && o.unchanged(ctx, o.paths.Node(n.Name), n.Rev)
+}
+
+// unchanged reports whether the store confirms that a file is still at rev.
+func (o *oldMaster) unchanged(ctx context.Context, path string, rev int64) bool {
+	f, err := o.cfg.Store.Get(ctx, path)
+	return err == nil && f.Rev == rev
+}

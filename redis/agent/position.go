@@ -1,0 +1,79 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/redis/policy"
+	"github.com/doozer-store/doozer/redis/position"
+)
+
+// This file connects package position, which has the rules for the records, to Redis.
+
+// forRecord converts INFO to a position.Info.
+func (in info) forRecord() position.Info {
+	p := position.Info{
+		At:        time.Now(),
+		Size:      in.int("aof_current_size"),
+		BaseSize:  in.int("aof_base_size"),
+		Rewriting: in["aof_rewrite_in_progress"] == "1" || in["aof_rewrite_scheduled"] == "1",
+		Failing:   in["aof_last_write_status"] == "err",
+		Rewrites:  in.int("aof_rewrites"),
+		Rewritten: in["aof_last_bgrewrite_status"] == "ok",
+		Received:  in.received(),
+		Ungated:   in.ungated(),
+	}
+	if in["aof_last_write_status"] == "ok" {
+		p.Buffered = in.int("aof_buffer_length")
+	}
+	return p
+}
+
+// ungated reports whether Redis would accept writes without a gate. It counts its good replicas
+// only if it needs any.
+func (in info) ungated() bool { return in["min_slaves_good_slaves"] == "" }
+
+// recallPosition adds to own what the record says about the data of a restarted Redis.
+func (s *state) recallPosition(ctx context.Context) {
+	in := s.info.forRecord()
+	in.Seq = s.appendOnly.baseSeq(ctx, s.info)
+	s.positions.Measure(&s.own, in, func() (int64, bool) { return s.appendOnly.size(ctx, in.BaseSize) })
+	s.positions.Recall(&s.own, in, func(from, to int64) ([]byte, error) {
+		part, err := s.appendOnly.read(ctx, from, to)
+		if err != nil {
+			s.log.Warn("can't read the end of the append-only file, so servers may save needless copies", "err", err)
+		}
+		return part, err
+	})
+}
+
+// recordPosition records on disk how far Redis is in the history of its group.
+func (s *state) recordPosition(v *failover.View) {
+	s.noteRecord(s.positions.Update(v, &s.own, s.info.forRecord()))
+}
+
+// recordOffset is like recordPosition for a master that does not respond.
+func (s *state) recordOffset(o *policy.Own) { s.noteRecord(s.positions.Advance(o, time.Now())) }
+
+// noteRecord takes the result of an attempt to record the position.
+func (s *state) noteRecord(err error) {
+	if err != nil && s.unrecorded == nil {
+		s.log.Warn("recording the position of Redis failed", "err", err)
+	}
+	s.unrecorded = err
+}
+
+// recordFinalPosition is like recordPosition for an agent that has shut its gate for good.
+func (s *state) recordFinalPosition(v *failover.View) {
+	if err := s.positions.Finish(v, &s.own, s.info.forRecord()); err != nil {
+		s.log.Warn("recording the position of Redis failed", "err", err)
+	}
+}
+
+// recordOrigin records where the history of o began, if the store may not know it.
+func (s *state) recordOrigin(v *failover.View, o *policy.Own) {
+	if err := s.positions.UpdateOrigin(v, o); err != nil {
+		s.log.Warn("recording the new replication ID failed", "err", err)
+	}
+}

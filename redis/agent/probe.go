@@ -1,0 +1,463 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/internal/sys/backoff"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
+	"github.com/doozer-store/doozer/internal/sys/stall"
+	"github.com/doozer-store/doozer/internal/sys/wait"
+	"github.com/doozer-store/doozer/redis/policy"
+	"github.com/doozer-store/doozer/redis/process"
+	"github.com/doozer-store/doozer/redis/replica"
+)
+
+// probe detects whether a Redis responds. It keeps one connection, which closes
+// when the process exits; a refused reconnect then proves the exit. A process that
+// hangs does not answer pings.
+type probe struct {
+	target replica.Target
+	// conf returns the settings, which limit how long Redis may be silent.
+	conf func() failover.Conf
+	// onChange is called after each change of the state.
+	onChange func()
+	// onExit is called when the process has exited.
+	onExit func()
+	log    *slog.Logger
+	saving stall.Reader[int64]
+
+	mu    sync.Mutex // guards the fields below
+	state probeState
+}
+
+// probeState is the known state of the process.
+type probeState struct {
+	// up reports that Redis responds, dead that it responded before and has exited,
+	// and hung that it has been silent for too long.
+	up, dead, hung bool
+	// why explains why Redis is not up.
+	why string
+	// denied is the error with which Redis rejects writes, because it can't save
+	// them to disk, or "".
+	denied string
+	// answered is the time at which the last answered ping was sent.
+	answered time.Time
+	// late is the time at which Redis last answered late, or replied that it is busy.
+	late  time.Time
+	runID string
+	proc  process.Process
+}
+
+// answer records the answer to a ping that was sent at the given time.
+func (s *probeState) answer(sent time.Time, denied string) {
+	if time.Since(s.answered) > slowAfter {
+		s.late = time.Now()
+	}
+	s.up, s.hung = true, false
+	s.denied = denied
+	s.answered = sent
+}
+
+func newProbe(t replica.Target, conf func() failover.Conf, news func(), log *slog.Logger) *probe {
+	return &probe{target: t, conf: conf, onChange: news, onExit: func() {}, log: log}
+}
+
+func (p *probe) hang() time.Duration { return p.conf().Hang() }
+
+func (p *probe) get() probeState {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.state
+}
+
+// lost reports whether Redis has exited or hangs.
+func (p *probe) lost() bool {
+	s := p.get()
+	return s.dead || s.hung
+}
+
+// slow reports whether a ping is overdue, or was so recently.
+func (p *probe) slow() bool {
+	s := p.get()
+	return s.up && time.Since(s.answered) > slowAfter || time.Since(s.late) < slowFor
+}
+
+func (p *probe) change(fn func(s *probeState)) {
+	p.mu.Lock()
+	old := p.state
+	fn(&p.state)
+	s := p.state
+	p.mu.Unlock()
+	if s.up != old.up || s.dead != old.dead || s.hung != old.hung || s.runID != old.runID || s.denied != old.denied {
+		p.onChange()
+	}
+}
+
+// run keeps a connection open until ctx is done.
+func (p *probe) run(ctx context.Context) {
+	pause := backoff.Backoff{Min: redialFirst, Max: redialMax}
+	var lost time.Time // when the last connection ended
+	for ctx.Err() == nil {
+		err := p.once(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if err == nil {
+			// The connection closed, but the process may still be running.
+			// Reconnecting at once shows whether it is.
+			pause.Reset()
+			lost = time.Now()
+			continue
+		}
+		refused := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT)
+		p.change(func(s *probeState) {
+			s.up = false
+			s.why = wait.Reason(err)
+			s.dead = s.dead || refused && s.runID != "" && s.proc.Gone()
+			// A Redis that responds with an error does not hang.
+			s.hung = !s.dead && s.runID != "" && wait.TimedOut(err) && time.Since(lost) > p.hang()
+		})
+		_ = sleep.For(ctx, pause.Fail())
+	}
+}
+
+// once opens a connection and uses it until it closes. It returns an error if it
+// can't connect.
+func (p *probe) once(ctx context.Context) error {
+	dial, cancel := context.WithTimeout(ctx, p.hang())
+	defer cancel()
+	c, err := replica.Open(dial, p.target)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	text, err := c.Do(dial, "INFO", "server")
+	if err != nil {
+		if why := describeMissingRights(dial, p.target); why != "" {
+			return errors.New(why)
+		}
+		return err
+	}
+	in := parseInfo(text)
+	proc := p.identify(dial, c, in)
+	now := time.Now()
+	p.change(func(s *probeState) {
+		*s = probeState{up: true, answered: now, denied: s.denied, runID: in["run_id"], proc: proc}
+	})
+	c.SetDeadline(time.Time{})
+	replies := make(chan error)
+	done := make(chan struct{})
+	defer close(done)
+	go func() { // ends with the connection
+		for {
+			_, err := c.Reply()
+			select {
+			case replies <- err:
+			case <-done:
+				return
+			}
+			if err != nil && !errors.Is(err, replica.ErrRefused) {
+				return
+			}
+		}
+	}()
+	// A child that saves the data keeps all connections open after Redis has exited.
+	watch, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		if proc.Wait(watch) {
+			stop()
+		}
+	})
+	p.ping(watch, c, replies)
+	stop()
+	wg.Wait()
+	if proc.Pid != 0 && proc.Gone() {
+		p.onExit()
+	}
+	return nil
+}
+
+// identify returns the process that has sent in on c. The search takes milliseconds, and
+// each switch disconnects the probe, so it is not repeated for the same process.
+func (p *probe) identify(ctx context.Context, c *replica.Conn, in info) process.Process {
+	if s := p.get(); s.runID == in["run_id"] && s.proc.Pid != 0 {
+		return s.proc
+	}
+	list, _ := c.Do(ctx, "CONFIG", "GET", "dir") // without the right to do so, the directory is unknown
+	_, dir, _ := strings.Cut(list, "\n")
+	return process.Find(c.RemoteAddr(), dir, in)
+}
+
+// ping sends pings until the connection closes.
+func (p *probe) ping(ctx context.Context, c *replica.Conn, replies <-chan error) {
+	proc := watchedProcess{p.get().proc, &p.saving}
+	var w watchdog
+	waiting := false
+	tick := time.NewTimer(0)
+	defer tick.Stop()
+	last := time.Now()
+	for {
+		every := min(p.hang()/5, 200*time.Millisecond)
+		select {
+		case <-ctx.Done():
+			return
+		case err := <-replies:
+			if err != nil && !errors.Is(err, replica.ErrRefused) {
+				return
+			}
+			waiting = false
+			if why, busy := refusal(err, "BUSY"); busy {
+				p.change(func(s *probeState) {
+					s.up, s.why = false, why
+					s.late = time.Now()
+				})
+				continue
+			}
+			// Any other response shows that Redis does not hang, even a LOADING error.
+			p.change(func(s *probeState) { s.answer(w.sent, cantSave(err)) })
+			w.stop()
+		case <-tick.C:
+			tick.Reset(every)
+			now := time.Now()
+			if waiting && now.Sub(last) > every+p.hang()/2 {
+				// The agent was suspended, so the response may be on its way.
+				w.from = now
+			}
+			last = now
+			if !waiting {
+				if w.busy(now) >= p.hang() && !p.endScript(ctx, c, replies, w.busy(now)) {
+					return
+				}
+				w.start(now, proc)
+				waiting = true
+				c.SetDeadline(time.Time{})
+				if c.Send("PING") != nil {
+					return
+				}
+				continue
+			}
+			if w.hangs(now, proc, p.hang()) {
+				p.change(func(s *probeState) {
+					s.up = false
+					s.hung = true
+					s.why = ""
+				})
+			}
+		}
+	}
+}
+
+// watchdog measures for how long a Redis has not executed a ping. It distinguishes
+// a hanging process from a busy process.
+type watchdog struct {
+	sent time.Time // when the last ping was sent
+	// blocked is the start of the first ping since Redis last executed one. It is
+	// zero if Redis has executed the last ping.
+	blocked time.Time
+	from    time.Time     // start of the silence
+	used    time.Time     // when the process was last seen to compute, or the ping was sent
+	mainCPU time.Duration // processor time of its main thread at that time
+	allCPU  time.Duration // and of all its threads
+	saved   int64         // size of the RDB file that the process is writing
+}
+
+// activity has the methods of process.Process that a watchdog uses.
+type activity interface {
+	CPU() (main, all time.Duration)
+	Saving() int64
+}
+
+// watchedProcess is an activity that does not wait for the disk on which the process may hang.
+type watchedProcess struct {
+	process.Process
+	saving *stall.Reader[int64]
+}
+
+func (p watchedProcess) Saving() int64 {
+	size, _ := p.saving.Read(p.Process.Saving)
+	return size
+}
+
+// start notes that a ping is being sent.
+func (w *watchdog) start(now time.Time, p activity) {
+	w.sent = now
+	w.from = now
+	w.used = now
+	w.mainCPU, w.allCPU = p.CPU()
+	w.saved = 0
+	if w.blocked.IsZero() {
+		w.blocked = now
+	}
+}
+
+// stop notes that Redis has executed a ping.
+func (w *watchdog) stop() { w.blocked = time.Time{} }
+
+// busy returns for how long Redis has replied to pings with a BUSY error, or with
+// nothing before that.
+func (w *watchdog) busy(now time.Time) time.Duration {
+	if w.blocked.IsZero() {
+		return 0
+	}
+	return now.Sub(w.blocked)
+}
+
+// hangs reports whether a silent Redis hangs. It has more time while it executes a
+// long command, and all the time that it needs to save its data.
+func (w *watchdog) hangs(now time.Time, p activity, limit time.Duration) bool {
+	if n := p.Saving(); n != w.saved {
+		w.saved, w.from = n, now
+	}
+	main, all := p.CPU()
+	if main-w.mainCPU >= limit/busyShare || all-w.allCPU >= limit/threadsShare {
+		w.mainCPU = main
+		w.allCPU = all
+		w.used = now
+	}
+	silent := now.Sub(w.from)
+	if silent < limit {
+		return false
+	}
+	busy := now.Sub(w.used) < limit
+	return !busy || silent >= busyFactor*limit
+}
+
+// refusal returns the text of an error reply that begins with the given code.
+func refusal(err error, code string) (text string, ok bool) {
+	if r, _ := errors.AsType[replica.Refusal](err); strings.HasPrefix(string(r), code+" ") {
+		return string(r), true
+	}
+	return "", false
+}
+
+// cantSave returns a short form of the error with which Redis rejects writes
+// because it can't save data to disk, or "". Redis rejects pings with it too.
+func cantSave(err error) string {
+	text, ok := refusal(err, "MISCONF")
+	if ok && strings.Contains(text, "RDB snapshots") {
+		text = "MISCONF: saving the RDB file failed; see the log of Redis"
+	}
+	return text
+}
+
+// endScript stops the script or function that has blocked Redis for the given time,
+// as Sentinel does. Redis can't stop a script that has written data. If such a
+// script does not end by itself, the process counts as hung. endScript returns
+// false if the connection closed.
+func (p *probe) endScript(ctx context.Context, c *replica.Conn, replies <-chan error, blocked time.Duration) bool {
+	c.SetDeadline(time.Now().Add(p.hang())) // until the next ping
+	var err error
+	for _, kind := range []string{"SCRIPT", "FUNCTION"} {
+		if c.Send(kind, "KILL") != nil {
+			return false
+		}
+		select {
+		case err = <-replies:
+		case <-ctx.Done():
+			return false
+		}
+		if err == nil {
+			p.log.Warn("stopped a script that blocked Redis", "command", kind+" KILL", "after", blocked.Round(time.Millisecond))
+			return true
+		}
+		if !errors.Is(err, replica.ErrRefused) {
+			return false
+		}
+		if _, busy := refusal(err, "BUSY"); !busy {
+			break // otherwise, a function is running, not a script
+		}
+	}
+	if _, ended := refusal(err, "NOTBUSY"); ended {
+		return true
+	}
+	why, _ := errors.AsType[replica.Refusal](err)
+	if _, denied := refusal(err, "NOPERM"); denied {
+		why += "; grant them with: redis-cli ACL SETUSER USER +script|kill +function|kill"
+	}
+	p.change(func(s *probeState) {
+		s.why = "a script blocks it: " + string(why)
+		s.hung = blocked >= scriptFactor*p.hang()
+	})
+	return true
+}
+
+// killer kills a Redis that hangs. Only the loop uses it.
+type killer struct {
+	off   bool   // the agent runs with --no-kill
+	tried string // run id of the process that it has not killed in its current hang
+	why   string // the reason
+	ended string // run id of the process that got SIGKILL and won't execute anything again
+}
+
+// obstacle explains why a Redis that hangs can't be killed. It returns "" if it can
+// be killed.
+func (k *killer) obstacle(p *probeState) string {
+	switch {
+	case k.off:
+		return "its agent runs with --no-kill"
+	case p.proc.Pid == 0:
+		return process.ErrUnknown.Error()
+	case k.tried == p.runID:
+		return k.why
+	}
+	return ""
+}
+
+// spare leaves a process alone until it has responded again.
+func (k *killer) spare(p *probeState, why string) {
+	k.tried = p.runID
+	k.why = why
+}
+
+func (k *killer) kill(ctx context.Context, p *probeState) error {
+	ctx, cancel := context.WithTimeout(ctx, killLimit)
+	defer cancel()
+	k.tried = p.runID
+	sent, err := p.proc.Kill(ctx)
+	if sent {
+		k.ended = p.runID
+	}
+	if err != nil {
+		k.why = fmt.Sprintf("process %d: %v", p.proc.Pid, err)
+		return errors.New("kill " + k.why)
+	}
+	return nil
+}
+
+// killedWhy is the reason for a failover after the agent killed its Redis.
+const killedWhy = "Redis did not respond, so its agent killed it"
+
+// killed reports whether the Redis in o exited because this agent killed it.
+func (k *killer) killed(o *policy.Own) bool {
+	return o.Dead && k.ended != "" && k.ended == o.RunID
+}
+
+// absent explains why Redis can't take part. It returns "" if it can.
+func (k *killer) absent(o *policy.Own) string {
+	if k.killed(o) {
+		return killedWhy
+	}
+	return o.Absent()
+}
+
+// explain corrects the reason of an action if this agent killed its Redis.
+// policy.Decide knows only that the process has exited.
+func (k *killer) explain(o *policy.Own, act *policy.Action) {
+	switch {
+	case !k.killed(o):
+	case act.Kind == policy.Idle && act.Why == o.Absent():
+		act.Why = killedWhy
+	case act.Kind == policy.WriteRegister && act.Down && act.Next.Auto:
+		act.Why = killedWhy
+		act.Next.Why = killedWhy
+	}
+}

@@ -1,0 +1,294 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/doozer-store/doozer/redis/policy"
+	"github.com/doozer-store/doozer/redis/replica"
+)
+
+// fenceHost and fencePort are an address without a server. The data of a Redis that
+// replicates from this address does not change.
+const (
+	fenceHost = "127.0.0.1"
+	fencePort = "0"
+	fenceAddr = fenceHost + ":" + fencePort
+)
+
+// server is a client of a Redis. It is safe for concurrent use.
+type server struct {
+	target replica.Target
+	cl     atomic.Pointer[redis.Client]
+}
+
+func newServer(t replica.Target) *server {
+	s := &server{target: t}
+	s.cl.Store(newClient(t))
+	return s
+}
+
+func newClient(t replica.Target) *redis.Client {
+	o := &redis.Options{
+		Addr: t.Addr, CredentialsProvider: t.Credentials,
+		// The RESP2 handshake is at most one AUTH. Every command here may be
+		// repeated. One retry is needed, because killClients may close connections
+		// of this client too.
+		Protocol: 2, DisableIdentity: true, MaxRetries: 1, MinRetryBackoff: -1, MaxRetryBackoff: -1, DialerRetries: 1, PoolSize: 4,
+		DialTimeout: callLimit, ReadTimeout: callLimit, WriteTimeout: callLimit, ContextTimeoutEnabled: true,
+		Dialer: func(ctx context.Context, _, _ string) (net.Conn, error) { return t.Dial(ctx) },
+	}
+	return redis.NewClient(o)
+}
+
+func (s *server) close() { s.cl.Load().Close() }
+
+// disconnect closes all connections, which ends the calls in progress. Later calls connect
+// again.
+func (s *server) disconnect() {
+	if r := s.target.Reserve; r != nil {
+		r.Drop()
+	}
+	s.cl.Swap(newClient(s.target)).Close()
+}
+
+// at returns a client of another Redis of the group.
+func (s *server) at(addr string) *server {
+	t := s.target
+	t.Addr = addr
+	return newServer(t)
+}
+
+// do runs a command and ignores its result.
+func (s *server) do(ctx context.Context, args ...any) error {
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	return s.cl.Load().Do(ctx, args...).Err()
+}
+
+// set changes settings until Redis restarts.
+func (s *server) set(ctx context.Context, nameValue ...any) error {
+	return s.do(ctx, append([]any{"CONFIG", "SET"}, nameValue...)...)
+}
+
+// rejectWrites makes Redis reject writes, however many replicas it has.
+func (s *server) rejectWrites(ctx context.Context) error {
+	return s.set(ctx, "min-replicas-to-write", shut)
+}
+
+// get returns a setting.
+func (s *server) get(ctx context.Context, name string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	m, err := s.cl.Load().ConfigGet(ctx, name).Result()
+	return m[name], err
+}
+
+func (s *server) getInt(ctx context.Context, name string) (int, error) {
+	text, err := s.get(ctx, name)
+	if err != nil {
+		return 0, err
+	}
+	return strconv.Atoi(text)
+}
+
+// command is a command of Redis with its arguments.
+type command []any
+
+// then runs commands and returns INFO on replication and persistence after them, in one
+// round trip. Of the commands, only the last one has to succeed.
+func (s *server) then(ctx context.Context, commands ...command) (info, error) {
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	p := s.cl.Load().Pipeline()
+	var last *redis.Cmd
+	for _, c := range commands {
+		last = p.Do(ctx, c...)
+	}
+	text := p.Info(ctx, "replication", "persistence")
+	_, _ = p.Exec(ctx) // each command has its own error
+	return parseInfo(text.Val()), cmp.Or(last.Err(), text.Err())
+}
+
+func (s *server) replicaOf(ctx context.Context, addr string) error {
+	_, err := s.then(ctx, replicaOf(addr))
+	return err
+}
+
+func (s *server) fence(ctx context.Context) error { return s.replicaOf(ctx, fenceAddr) }
+
+// demote makes Redis a replica of addr and disconnects its clients, in one step. It
+// returns the same INFO as then does. REPLICAOF alone sends blocked clients the
+// error UNBLOCKED, at which Celery's workers exit. Redis executes the commands of one
+// packet without a pause, so the agent needs no right to MULTI.
+func (s *server) demote(ctx context.Context, addr string) (info, error) {
+	return s.then(ctx, killType("normal"), killType("pubsub"), replicaOf(addr))
+}
+
+func replicaOf(addr string) command {
+	host, port, _ := net.SplitHostPort(addr) // Redis rejects an empty port
+	return command{"REPLICAOF", host, port}
+}
+
+func killType(name string) command { return command{"CLIENT", "KILL", "TYPE", name} }
+
+func (s *server) promote(ctx context.Context) error { return s.do(ctx, "REPLICAOF", "NO", "ONE") }
+
+// killClients disconnects all clients except replicas, so that they look up the
+// master again.
+func (s *server) killClients(ctx context.Context) error {
+	_, err := s.then(ctx, killType("normal"), killType("pubsub"))
+	return err
+}
+
+// shutOff makes Redis reject writes and disconnects its clients, within shutLimit.
+func (s *server) shutOff(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, shutLimit)
+	defer cancel()
+	if err := s.rejectWrites(ctx); err != nil {
+		return err
+	}
+	_ = s.killClients(ctx) // the writes of any remaining client are rejected
+	return nil
+}
+
+// info holds the fields of INFO.
+type info map[string]string
+
+func (s *server) info(ctx context.Context, sections ...string) (info, error) {
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	text, err := s.cl.Load().Info(ctx, sections...).Result()
+	if err != nil {
+		return nil, err
+	}
+	return parseInfo(text), nil
+}
+
+// infoAt returns the INFO of another Redis of the group.
+func (s *server) infoAt(ctx context.Context, addr string, sections ...string) (info, error) {
+	other := s.at(addr)
+	defer other.close()
+	return other.info(ctx, sections...)
+}
+
+func parseInfo(text string) info {
+	in := make(info)
+	for line := range strings.Lines(text) {
+		if name, value, ok := strings.Cut(strings.TrimRight(line, "\r\n"), ":"); ok {
+			in[name] = value
+		}
+	}
+	return in
+}
+
+func (in info) int(name string) int64 {
+	n, err := strconv.ParseInt(in[name], 10, 64)
+	if err != nil {
+		return 0
+	}
+	return n
+}
+
+// noReplID is the value that Redis reports for no history.
+const noReplID = "0000000000000000000000000000000000000000"
+
+// own converts INFO to a policy.Own.
+func (in info) own() policy.Own {
+	o := policy.Own{
+		Up: true, RunID: in["run_id"], Loading: in["loading"] == "1" || in["async_loading"] == "1",
+		Master: in["role"] == "master", Backlog: in["repl_backlog_active"] == "1",
+		ReplID: in["master_replid"], ReplID2: in["master_replid2"],
+		Offset: in.int("master_repl_offset"), Second: in.int("second_repl_offset"),
+		Keys: in.keys(), Log: in["aof_enabled"] == "1", Ending: in.ending(),
+	}
+	if o.ReplID2 == noReplID {
+		o.ReplID2 = ""
+	}
+	if o.ReplID2 == "" {
+		o.Second = -1
+	}
+	if !o.Master {
+		o.Source = net.JoinHostPort(in["master_host"], in["master_port"])
+		o.Fenced = in["master_port"] == fencePort
+		o.Link = in["master_link_status"]
+		if in["master_sync_in_progress"] == "1" {
+			o.Link = "sync"
+		}
+	}
+	return o
+}
+
+// replicas returns the addresses of the replicas that a master may count for
+// min-replicas-to-write, and the number of those that have announced no port. The connections
+// of a gate are among the latter.
+func (in info) replicas() (addrs []string, portless int) {
+	for name, value := range in {
+		if !strings.HasPrefix(name, "slave") {
+			continue
+		}
+		fields := parseInfo(strings.NewReplacer(",", "\n", "=", ":").Replace(value))
+		switch {
+		case fields["state"] != "online": // it is still receiving a copy
+		case fields["port"] == "0":
+			portless++
+		default:
+			addrs = append(addrs, net.JoinHostPort(fields["ip"], fields["port"]))
+		}
+	}
+	return addrs, portless
+}
+
+// ending reports whether Redis is shutting down.
+func (in info) ending() bool { return in["shutdown_in_milliseconds"] != "" }
+
+// keys returns the number of keys in all databases. INFO has a line for each
+// database that is not empty.
+func (in info) keys() (n int64) {
+	for name, value := range in {
+		if digits, ok := strings.CutPrefix(name, "db"); !ok || digits == "" || strings.Trim(digits, "0123456789") != "" {
+			continue
+		}
+		if text, ok := strings.CutPrefix(value, "keys="); ok {
+			text, _, _ = strings.Cut(text, ",")
+			k, _ := strconv.ParseInt(text, 10, 64)
+			n += k
+		}
+	}
+	return n
+}
+
+// done reports whether a command was ever executed successfully. It ignores
+// attempts that failed, like those of checkRights.
+func (in info) done(command string) bool {
+	var calls, failed int
+	for stat := range strings.SplitSeq(in["cmdstat_"+command], ",") {
+		name, value, _ := strings.Cut(stat, "=")
+		n, _ := strconv.Atoi(value)
+		switch name {
+		case "calls":
+			calls = n
+		case "failed_calls":
+			failed = n
+		}
+	}
+	return calls > failed
+}
+
+// lag returns the time since a replica last heard from its master.
+func (in info) lag() time.Duration {
+	if in["role"] == "master" {
+		return 0
+	}
+	if s := in.int("master_link_down_since_seconds"); s > 0 {
+		return time.Duration(s) * time.Second
+	}
+	return time.Duration(max(0, in.int("master_last_io_seconds_ago"))) * time.Second
+}

@@ -1,0 +1,219 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/internal/sys/stall"
+	"github.com/doozer-store/doozer/redis/policy"
+	"github.com/doozer-store/doozer/redis/position"
+)
+
+// state is the last known state of this Redis. Only the loop uses it.
+type state struct {
+	*env
+	own    policy.Own
+	info   info      // from which own was made; nil while Redis does not respond
+	readAt time.Time // when own was read; zero means that it must be read again
+	// problem explains why Redis can't take part. It is "" if there is no problem.
+	problem string
+	// synced is the run id of the last process that had all of its master's data.
+	// need is the offset at which a restarted process has all data.
+	synced     string
+	need       int64
+	copied     fullCopy
+	positions  *position.Recorder
+	soundness  *soundness
+	appendOnly appendOnly
+	rewrite    rewrite
+	// unrecorded is the error of the last attempt to record the position.
+	unrecorded error
+}
+
+func newState(e *env) *state {
+	return &state{
+		env:        e,
+		copied:     fullCopy{file: e.records[copyFile]},
+		positions:  position.Open(e.cfg.Name, e.records),
+		soundness:  openSoundness(e.records),
+		appendOnly: appendOnly{env: e},
+	}
+}
+
+// expire makes the loop read the state again.
+func (s *state) expire() { s.readAt = time.Time{} }
+
+// lose records that the process exited or hangs.
+func (s *state) lose(own policy.Own) {
+	s.own = own
+	s.info = nil
+	s.readAt = time.Time{}
+}
+
+// silence records why Redis does not respond as expected.
+func (s *state) silence(why string) { s.own.Up, s.own.Silent = false, why }
+
+// setProblem records why Redis can't take part, or that it can.
+func (s *state) setProblem(why string) {
+	s.problem = why
+	s.own.Problem = why
+}
+
+// reread reads the state of Redis.
+func (s *state) reread(ctx context.Context, v *failover.View) error {
+	// Don't wait longer than the probe does: it may have found that Redis hangs.
+	ctx, cancel := context.WithTimeout(ctx, v.Conf.Silence())
+	defer cancel()
+	in, err := s.redis.info(ctx)
+	if err != nil {
+		return err
+	}
+	last := s.info
+	s.own = in.own()
+	s.info = in
+	s.readAt = time.Now()
+	s.own.Problem = s.problem
+	if last == nil {
+		n, _ := v.Node(s.cfg.Name)
+		s.copied.recall(&n.Stat, in)
+	}
+	s.own.Partial = s.copied.incomplete(in, last)
+	s.own.Restarted = s.synced != s.own.RunID
+	s.own.Live = !s.own.Partial && in.received() > 0
+	s.recallPosition(ctx)
+	leads := s.own.Master && v.Register.Writable() && v.Register.RunID == s.own.RunID
+	s.soundness.update(in, leads)
+	return nil
+}
+
+// setSynced records that a process has all of its master's data.
+func (s *state) setSynced(runID string) {
+	s.synced = runID
+	s.own.Restarted = runID != s.own.RunID
+	s.need = 0
+}
+
+// catchUp clears Restarted when a restarted process has caught up with the master.
+// In sync mode, it must have all data that the master had when their link came up.
+func (s *state) catchUp(ctx context.Context, v *failover.View) {
+	r := &v.Register
+	switch {
+	case !s.own.Restarted, r.State != failover.Running:
+		return
+	case r.Node == s.cfg.Name:
+		if !s.own.Master || r.RunID != s.own.RunID {
+			return
+		}
+	case s.own.Link != "up" || s.own.Source != r.Addr:
+		s.need = 0
+		return
+	case v.Conf.Sync > 0:
+		if s.need == 0 {
+			in, err := s.redis.infoAt(ctx, r.Addr, "replication")
+			if err != nil {
+				s.log.Debug("the master did not respond", "err", err)
+				return
+			}
+			s.need = max(1, in.int("master_repl_offset"))
+		}
+		if s.own.Offset < s.need {
+			return
+		}
+	}
+	s.setSynced(s.own.RunID)
+}
+
+// damageWarning is the warning of a server with an append-only file while it is not running.
+const damageWarning = "if Redis does not start, read its log; for a damaged append-only file, " +
+	"follow 'A damaged append-only file' in docs/redis-operations.md"
+
+// warning describes a problem with the files of Redis or of the agent, or returns "".
+func (s *state) warning() string {
+	absent := s.own.Dead || !s.own.Up && s.own.RunID == ""
+	if absent && position.Load[position.Record](s.records, position.RecordFile).ReplID != "" {
+		return damageWarning
+	}
+	if err := cmp.Or(s.unrecorded, s.copied.unrecorded, s.soundness.unrecorded); err != nil {
+		return "its agent can't write to --dir: " + err.Error()
+	}
+	return ""
+}
+
+// fullCopy finds out whether a full copy of the master's data is incomplete. Redis
+// deletes its own data for such a copy, but keeps its position until the copy is
+// complete. Only the loop uses it.
+type fullCopy struct {
+	file *stall.File
+	// from is the position of Redis at the start of a copy that may be incomplete,
+	// or "". It is also in file, since the agent may be restarted.
+	from string
+	// unrecorded is the error that keeps from out of the file.
+	unrecorded error
+}
+
+// recall restores from after a restart of the agent. If the previous agent could not write
+// the file, the state that it published shows the copy.
+func (c *fullCopy) recall(published *failover.Stat, in info) {
+	if c.from != "" {
+		return
+	}
+	c.from = string(c.file.Stored())
+	at := fmt.Sprintf("%s %s:%d", published.RunID, published.ReplID, published.Offset)
+	if published.Role == failover.RoleReplica && !published.Whole && at == in.position() {
+		c.from = at
+	}
+}
+
+// incomplete is called with each INFO. last is the previous INFO of the same
+// process, or nil.
+func (c *fullCopy) incomplete(in, last info) bool {
+	o := in.own()
+	at := in.position()
+	// A copy can also fail between two checks. If it were complete, Redis would have
+	// a new position. But the bytes may be the start of a command, from a master that has crashed.
+	// Then Redis still has its offset as a replica, which it forgets before it discards any data.
+	unapplied := o.Link == "down" && last != nil && at == last.position() && in.received() > last.received()
+	crashed := last["master_link_status"] == "up" && in["slave_repl_offset"] == in["master_repl_offset"]
+	failed := unapplied && !crashed
+	switch {
+	case o.Link == "sync" || failed:
+		c.from = at
+	case o.Link == "up", o.Master, at != c.from:
+		c.from = ""
+		c.unrecorded = nil
+	}
+	if c.from != "" {
+		c.unrecorded = c.file.Store([]byte(c.from))
+	}
+	return c.from != ""
+}
+
+// received returns the number of bytes that a process has received from masters.
+func (in info) received() int64 { return in.int("total_net_repl_input_bytes") }
+
+// position identifies a process and its position in a replication history.
+func (in info) position() string {
+	return in["run_id"] + " " + in["master_replid"] + ":" + in["master_repl_offset"]
+}
+
+// cannotLoad explains that the copy of the master's data failed because the master
+// has a newer version of Redis than node, which is this node. It returns "" if that
+// is not so.
+func (s *state) cannotLoad(v *failover.View, node *failover.Node) string {
+	m, ok := v.Master()
+	if !ok || !s.own.Partial || s.own.Link != "down" || s.own.Source != m.Addr || !policy.Older(node, &m.Node) {
+		return ""
+	}
+	return "its " + node.Redis + " can't load the data of " + m.Name + ", which has " + m.Redis + "; upgrade this server"
+}
+
+// version returns the name and version of a server.
+func (in info) version() string {
+	if v := in["valkey_version"]; v != "" {
+		return "Valkey " + v
+	}
+	return "Redis " + in["redis_version"]
+}

@@ -1,0 +1,86 @@
+package agent
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
+)
+
+// A failover creates files, but a full store accepts only writes that don't grow it. So
+// each agent keeps a spare file, and shrinks it in the same transaction. Most files count
+// as one spareStep, and a failover takes about three.
+const (
+	spareStep = 1 << 10
+	spareSize = 16 * spareStep
+)
+
+// txn changes files of the store, even if it is full.
+func (e *env) txn(ctx context.Context, t client.Txn) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	st := e.cfg.Store
+	path := e.paths.Spare(e.cfg.Name)
+	rev, err := st.Txn(ctx, t)
+	if err == nil && !e.spareWhole.Load() {
+		_, err := st.Txn(ctx, client.Txn{Do: []client.Op{client.SetOp(path, bytes.Repeat([]byte(" "), spareSize))}})
+		e.spareWhole.Store(err == nil)
+	}
+	for take, ops := spareStep, slices.Clip(t.Do); errors.Is(err, client.ErrTooLarge); take += spareStep {
+		e.spareWhole.Store(false)
+		spare, failed := st.Get(ctx, path)
+		keep := len(spare.Value) + len(spare.Message) - len(t.Message) - take
+		if failed != nil || keep < 0 {
+			break
+		}
+		t.Do = append(ops, client.SetOp(path, bytes.Repeat([]byte(" "), keep)))
+		rev, err = st.Txn(ctx, t)
+	}
+	return rev, err
+}
+
+// ErrStoreReplaced means that the addresses of the store now belong to another
+// cluster. A client never switches to another cluster, so the store must be opened
+// again.
+var ErrStoreReplaced = errors.New("the store was replaced by another cluster")
+
+const (
+	// replacedEvery is the interval at which an agent without contact to the store
+	// checks whether the store was replaced.
+	replacedEvery = time.Second
+	// replacedAfter is the time after which unreachable nodes of the old cluster
+	// count as gone if a node of another cluster responds. Nodes that are not part
+	// of the new cluster may stay unreachable forever.
+	replacedAfter = 30 * time.Second
+)
+
+// awaitReplacement checks the store while the view is outdated. It returns
+// ErrStoreReplaced, with the cause, once the store was replaced, or nil when ctx is
+// done.
+func (e *env) awaitReplacement(ctx context.Context) error {
+	var since time.Time // when a node of another cluster first responded
+	for sleep.For(ctx, replacedEvery) == nil {
+		var err error
+		if !e.f.View().Fresh {
+			call, cancel := context.WithTimeout(ctx, callLimit)
+			_, err = e.cfg.Store.Get(call, e.paths.Conf())
+			cancel()
+		}
+		switch {
+		case !errors.Is(err, client.ErrWrongCluster):
+			since = time.Time{}
+			continue
+		case since.IsZero():
+			since = time.Now()
+		}
+		if !errors.Is(err, client.ErrUnreachable) || time.Since(since) >= replacedAfter {
+			return fmt.Errorf("%w: %v", ErrStoreReplaced, err)
+		}
+	}
+	return nil
+}

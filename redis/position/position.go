@@ -1,0 +1,339 @@
+package position
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/internal/sys/stall"
+	"github.com/doozer-store/doozer/redis/policy"
+)
+
+// An append-only file doesn't say how far it is in a replication history, so the agent records
+// that beside it. The invariant is:
+//
+//	If the record is not Old, and the file has at least Size and Seq, then the file has the
+//	history ReplID up to Offset, except for the last second if the power has failed.
+//
+// The file may have more, because Redis keeps writing between two records, and without its
+// agent. Two fields limit what that can be. With Replica, it is only what masters of the group
+// have sent. With Final, it is only expirations, which Recall checks in the file.
+//
+// For example, the agent of a master stops at offset 900 of the history x, and records
+// {x, 900, Size 5000, Final}. Redis expires two keys, and exits. The next process loads
+//
+//	5060 bytes that end in two DELs:  it has every write of x, so no replica saves a copy
+//	5060 bytes that end in a SET:     it has x up to 900, but a replica may have more
+//	4000 bytes:                       the file was shortened, and has no position
+//
+// A record may reach the disk late, or never. The previous one then remains a lower bound, but
+// its other claims may have to be withdrawn before Redis accepts writes. See Correcting.
+//
+// Replica is a weaker promise than the rest: it stays set if an operator promotes Redis while
+// its agent is stopped.
+
+// RecordFile is the name of the file with the Record.
+const RecordFile = "redis.json"
+
+// recordEvery is the longest interval at which the position is recorded.
+const recordEvery = 2 * time.Second
+
+// Record is the position of an append-only file in a replication history.
+type Record struct {
+	RunID string `json:"run_id"`
+	// Replica reports that Redis has only what masters of the group have sent or passed on.
+	Replica bool   `json:"replica"`
+	ReplID  string `json:"replid"`
+	Offset  int64  `json:"offset"`
+	// Size is the least size of the append-only file in bytes, or zero if it is unknown. A
+	// smaller file has lost writes, for example in a repair.
+	Size int64 `json:"size,omitempty"`
+	// Seq is the least Info.Seq of the file. One from before a rewrite may be larger, yet older.
+	Seq int64 `json:"seq,omitempty"`
+	// Old reports that the append-only file may lack newer data. Since this position, the
+	// process has failed to write the file, has had no such file, or has received a full
+	// copy. The data of a copy is not in the file until Redis has rewritten it.
+	Old bool `json:"old,omitempty"`
+	// Final reports that ReplID has no write after Offset, and that Size is the whole size there.
+	Final bool `json:"final,omitempty"`
+	// NoBase reports that a final Size omits the base file. The process that has created an
+	// empty one doesn't count it, but later processes do.
+	NoBase bool `json:"no_base,omitempty"`
+	// Excess has the bytes that the process RunID counts beyond Size, for its next agent.
+	Excess Excess `json:"excess,omitzero"`
+	// Hole is for the next agent too.
+	Hole Hole `json:"hole,omitzero"`
+}
+
+// Dir stores values in an agent's directory.
+type Dir interface {
+	// Load sets v to the last value of a file that has reached the disk.
+	Load(name string, v any) error
+	// Store replaces a file atomically and durably, unless it has the value already. On a slow
+	// disk, it returns before that. The error then reports an earlier failure, or a stall.
+	Store(name string, v any) error
+	// Pending reports whether a file is being replaced.
+	Pending(name string) bool
+}
+
+// Recorder keeps the records of one Redis. It is not safe for concurrent use.
+type Recorder struct {
+	node   string
+	dir    Dir
+	last   Record    // what RecordFile should contain
+	at     time.Time // when that last changed
+	err    error     // keeps last from the disk
+	size   logSize
+	seq    int64 // Info.Seq of the last Recall
+	hole   Hole
+	origin origin // what OriginFile should contain
+	// withdrawing reports that last withdraws a claim that may still be on its way to the disk.
+	withdrawing bool
+
+	// excess belongs to the process measured.
+	excess   Excess
+	measured string
+
+	// received is the number of bytes that the process runID had received from masters
+	// when it was last checked outside a full copy.
+	runID    string
+	received int64
+	copied   bool // Redis is rewriting its file, perhaps because of a full copy
+
+	verdict verdict // of the last Recall
+	gain    gain
+}
+
+// Open returns the Recorder of a node.
+func Open(node string, dir Dir) *Recorder {
+	last := Load[Record](dir, RecordFile)
+	return &Recorder{
+		node: node, dir: dir, last: last, origin: Load[origin](dir, OriginFile),
+		hole: last.Hole, excess: last.Excess, measured: last.RunID,
+	}
+}
+
+// Load returns the value in a file. An unreadable file counts as empty.
+func Load[T any](dir Dir, name string) T {
+	var v, none T
+	if dir.Load(name, &v) != nil {
+		return none
+	}
+	return v
+}
+
+// vouches reports whether p says that the file has all data of its process.
+func (p *Record) vouches() bool { return p.ReplID != "" && !p.Old }
+
+// withdraws reports whether p drops a claim of old that a write to Redis would make false: that
+// the history has ended, or that the file has all data.
+func (p *Record) withdraws(old Record) bool { return old.Final && !p.Final || old.vouches() && p.Old }
+
+// Correcting reports whether the disk may still have a claim that has been withdrawn. The gate must
+// not open meanwhile.
+func (r *Recorder) Correcting() bool {
+	stored := Load[Record](r.dir, RecordFile)
+	return r.last.withdraws(stored) || r.withdrawing && r.dir.Pending(RecordFile)
+}
+
+// Denied explains why Redis must reject writes, or returns "". A slow correction leaves an open
+// gate open, but a failed or stalled correction closes it.
+//
+// An election trusts a new master's record from before its promotion. If that record stalls, the
+// append-only file may stall too, while Redis still writes to the cache.
+func (r *Recorder) Denied(o *policy.Own) string {
+	if r.err == nil || o.Dead || o.Hung {
+		return ""
+	}
+	stored := Load[Record](r.dir, RecordFile)
+	beforePromotion := o.Master && stored.vouches() && stored.ReplID != o.ReplID
+	if r.Correcting() || beforePromotion && errors.Is(r.err, stall.ErrStalled) {
+		return "its agent can't record the state of the append-only file"
+	}
+	return ""
+}
+
+// Update is called whenever the agent has checked its Redis.
+func (r *Recorder) Update(v *failover.View, o *policy.Own, in Info) error {
+	return r.update(v, o, in, o.Ending)
+}
+
+// Advance is like Update for a master that does not respond, and of which only the offset is known.
+// Its record must keep up with the floor, or the group would wait for an operator after a restart.
+func (r *Recorder) Advance(o *policy.Own, now time.Time) error {
+	p := r.last
+	if r.isWhole(o) && p.ReplID == o.ReplID {
+		p.Offset = max(p.Offset, o.Offset)
+	}
+	return r.write(p, now)
+}
+
+// Finish is called when the agent has shut its gate for good.
+func (r *Recorder) Finish(v *failover.View, o *policy.Own, in Info) error {
+	if !r.isNamed(v) || !o.Master {
+		return nil
+	}
+	return r.update(v, o, in, true)
+}
+
+// update writes the record if that is due. final reports that Redis accepts no more writes.
+func (r *Recorder) update(v *failover.View, o *policy.Own, in Info, final bool) error {
+	r.size.observe(r.withoutExcess(o, in), final)
+	r.observeCopy(o, in)
+	r.hole.observe(o, in)
+	p := r.next(v, o, in)
+	if r.strayed(v, o, in) {
+		p.Replica = false
+	}
+	return r.write(p, in.At)
+}
+
+// observeCopy sets copied. The agent may miss a full copy, but it sees that data has arrived.
+func (r *Recorder) observeCopy(o *policy.Own, in Info) {
+	if r.runID != o.RunID {
+		r.runID = o.RunID
+		r.received = 0
+	}
+	r.copied = in.Rewriting && (r.copied || r.last.Old || in.Received != r.received)
+	if !o.Loading && o.Link != "sync" {
+		r.received = in.Received
+	}
+}
+
+// next returns what the record must be now.
+func (r *Recorder) next(v *failover.View, o *policy.Own, in Info) Record {
+	switch {
+	case o.Log && r.size.behind && !r.copied:
+		p := r.last
+		p.Old = p.Old || p.vouches()
+		return p
+	case o.Restarted || o.Loading || !o.Master && o.Link != "up":
+		return r.last
+	case !o.Log && r.last.ReplID == "":
+		return r.last
+	case !o.Log:
+		return Record{Old: true} // an append-only file from before becomes outdated
+	case r.copied:
+		p := r.last
+		p.RunID = o.RunID
+		p.Old = true
+		p.Size = 0
+		p.Seq = 0
+		return p
+	}
+	if p := r.current(v, o, in); r.isUrgent(p) || r.isDue(v, o, in, p) {
+		return p
+	}
+	return r.last
+}
+
+// current returns the position of a Redis that has its master's data.
+//
+// If all hosts shut down, the store may miss the end of a switch. The new history then has only
+// expirations, and would look like a promotion by hand. So the records stay in the old one.
+func (r *Recorder) current(v *failover.View, o *policy.Own, in Info) Record {
+	p := Record{RunID: o.RunID, Replica: !o.Master, ReplID: o.ReplID, Offset: o.Offset, Size: r.size.synced, Seq: r.seq}
+	p.Final = o.Master && r.size.final
+	p.NoBase = p.Final && r.size.noBase
+	p.Excess = r.excess
+	reg := &v.Register
+	if o.ReplID2 == "" || o.ReplID2 != reg.ReplID || o.ReplID == r.last.ReplID {
+		return p
+	}
+	old, _ := v.Node(cmp.Or(reg.Node, reg.Prev))
+	followsOld := !o.Master && o.Source == old.Addr
+	awaitsGate := o.Master && !in.Ungated && (r.last.Replica || reg.To == r.node)
+	switch {
+	case r.last.Final && !o.Master && r.size.synced >= r.last.Size:
+		return r.last // the old master, whose file will show any later write
+	case followsOld, awaitsGate:
+		p.Replica = true
+		p.ReplID = o.ReplID2
+		p.Offset = o.Second - 1
+	}
+	return p
+}
+
+// isUrgent reports whether p must be written even if clients wait for the gate.
+func (r *Recorder) isUrgent(p Record) bool {
+	missing := r.last.Old || r.last.ReplID == ""
+	wrong := r.last.Final || p.Size < r.last.Size || p.Seq != r.last.Seq
+	return missing || wrong || r.size.final
+}
+
+// isDue reports whether it is time to write p. A master's record should keep up with the floor,
+// or an election can't tell its disk from a snapshot.
+func (r *Recorder) isDue(v *failover.View, o *policy.Own, in Info, p Record) bool {
+	if r.Correcting() {
+		return false // on a slow disk, new records would keep the gate closed for ever
+	}
+	if o.Master && !o.GateOpen {
+		// A master without a gate raises the floor at once. But a new one must not keep its
+		// clients waiting.
+		isNew := r.last.Replica || p.ReplID != r.last.ReplID
+		return !isNew || in.Ungated
+	}
+	interval := recordEvery
+	if v.Conf.MaxLagS > 0 {
+		interval = min(interval, time.Duration(v.Conf.MaxLagS)*time.Second/3)
+	}
+	return p.ReplID != r.last.ReplID || in.At.Sub(r.at) >= interval
+}
+
+// isNamed reports whether the register names this node as the master, or as the next one.
+func (r *Recorder) isNamed(v *failover.View) bool {
+	return v.Register.Node == r.node || v.Register.To == r.node
+}
+
+// strayed reports whether Redis may have writes from no master of the group, as after a
+// promotion by hand. Other agents may have fenced it since.
+func (r *Recorder) strayed(v *failover.View, o *policy.Own, in Info) bool {
+	if r.isNamed(v) {
+		return o.Master && in.Ungated
+	}
+	return o.Master || o.Fenced && o.Live && policy.Alone(v, o)
+}
+
+// HandedOver records that the Redis o has passed all its data to the new master next. If it
+// exits now, its next process needs no rescue copy.
+func (r *Recorder) HandedOver(o, next *policy.Own, now time.Time) error {
+	if !r.isWhole(o) {
+		return nil
+	}
+	p := Record{RunID: o.RunID, Replica: true, ReplID: next.ReplID, Offset: next.Second - 1, Size: r.size.synced, Seq: r.seq}
+	p.Excess = r.excess
+	return r.write(p, now)
+}
+
+// Demoted records the final position of a master, from the state with which it became a replica.
+func (r *Recorder) Demoted(o *policy.Own, in Info) error {
+	r.size.observe(r.withoutExcess(o, in), true)
+	if !r.isWhole(o) {
+		return nil
+	}
+	p := Record{RunID: o.RunID, Replica: true, ReplID: o.ReplID, Offset: o.Offset, Size: r.size.synced, Seq: r.seq, Final: true}
+	p.NoBase = r.size.noBase
+	p.Excess = r.excess
+	return r.write(p, in.At)
+}
+
+// isWhole reports whether the append-only file has all data of o.
+func (r *Recorder) isWhole(o *policy.Own) bool {
+	return o.Log && !r.last.Old && !r.copied && !r.size.behind
+}
+
+// write makes p the record. It also repeats a write that has failed.
+func (r *Recorder) write(p Record, now time.Time) error {
+	p.Hole = r.hole
+	r.withdrawing = p.withdraws(r.last) || r.withdrawing && r.dir.Pending(RecordFile)
+	if p != r.last {
+		r.last = p
+		r.at = now
+	}
+	if p == (Record{}) {
+		return nil // Redis has no append-only file, or none that has been recorded
+	}
+	r.err = r.dir.Store(RecordFile, p)
+	return r.err
+}

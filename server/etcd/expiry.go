@@ -1,0 +1,222 @@
+package etcd
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/format/etcdfile"
+	"github.com/doozer-store/doozer/internal/format/livestate"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
+)
+
+// timers knows since when each lease has had no keep-alive, by this server's clock.
+type timers struct {
+	outage time.Duration // a longer time without a majority gives all leases their full TTL
+
+	mu      sync.Mutex // guards the fields below, and those of the timers
+	leases  map[int64]*timer
+	usage   usage
+	contact time.Time // of the last response of a majority
+	resumed time.Time // end of the last outage
+}
+
+// timer is the timer of a lease. If rev is 0, the lease is deleted but may still have keys.
+type timer struct {
+	lease
+	rev     int64     // of the last keep-alive
+	since   time.Time // when the server learned of that rev
+	running bool      // the server is revoking the lease
+}
+
+// set replaces the timer of a lease. A nil t removes it. The caller holds ts.mu.
+func (ts *timers) set(id int64, t *timer) {
+	if old := ts.leases[id]; old != nil && old.rev != 0 {
+		ts.usage.add(old.owner, -1)
+	}
+	delete(ts.leases, id)
+	if t != nil {
+		ts.leases[id] = t
+	}
+	if t != nil && t.rev != 0 {
+		ts.usage.add(t.owner, 1)
+	}
+}
+
+// hasRoom reports whether identity may have another lease. The count lags by a moment.
+func (ts *timers) hasRoom(identity string) bool {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	return ts.usage.hasRoom(identity)
+}
+
+func (ts *timers) count() int {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	return ts.usage.total
+}
+
+// idle returns how much of its TTL a lease has used, if its last keep-alive was at rev.
+func (ts *timers) idle(id, rev int64) time.Duration {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	if t := ts.leases[id]; t != nil && t.rev >= rev {
+		return min(time.Since(t.since), time.Since(ts.resumed))
+	}
+	return 0
+}
+
+// pause returns what remains of the renewalPause of a lease.
+func (ts *timers) pause(id int64) time.Duration {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	if t := ts.leases[id]; t != nil {
+		return max(renewalPause-time.Since(t.since), 0)
+	}
+	return renewalPause
+}
+
+// any reports whether a lease has a timer.
+func (ts *timers) any() bool {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	return len(ts.leases) > 0
+}
+
+// due records a response of a majority, and returns the leases to revoke.
+func (ts *timers) due() map[int64]*timer {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	now := time.Now()
+	if now.Sub(ts.contact) > ts.outage {
+		ts.resumed = now
+	}
+	ts.contact = now
+	due := map[int64]*timer{}
+	for id, t := range ts.leases {
+		limit := helpAfter
+		if t.rev != 0 {
+			limit = t.duration() + t.duration()/50 // the client's clock may be slower
+		}
+		if !t.running && min(now.Sub(t.since), now.Sub(ts.resumed)) > limit {
+			t.running = true
+			due[id] = t
+		}
+	}
+	return due
+}
+
+// followLeases keeps the timers up to date until ctx is done.
+func (s *Server) followLeases(ctx context.Context) {
+	for {
+		err := s.watchLeases(ctx)
+		if ctx.Err() == nil && !client.Retryable(err) {
+			s.cfg.Log.Warn("etcd port: following the leases failed", "err", err)
+		}
+		if err := sleep.For(ctx, probeEvery); err != nil {
+			return
+		}
+	}
+}
+
+// watchLeases starts from the current state, and returns when its watch fails.
+func (s *Server) watchLeases(ctx context.Context) error {
+	ts := &s.timers
+	first := true
+	for step, err := range s.db.WatchSteps(ctx, etcdfile.LeaseDir+"*", client.Snapshot(), client.NoResync()) {
+		var lists []int64
+		if first && err == nil { // all servers may have stopped during a revocation
+			lists, err = s.lists(ctx, step.Rev)
+		}
+		if err != nil {
+			return err
+		}
+		ts.mu.Lock()
+		if first {
+			ts.leases = map[int64]*timer{}
+			ts.usage = newUsage(ts.usage.limit)
+			first = false
+		}
+		for _, id := range lists {
+			ts.set(id, &timer{since: time.Now()})
+		}
+		for _, ev := range step.Events {
+			t := &timer{since: time.Now()}
+			if !ev.Del && livestate.KindOf(ev.Path, ev.Value) == livestate.EtcdLeases {
+				t.lease = parseLease(ev.Value)
+				t.rev = ev.Rev
+			}
+			if id := etcdfile.LeaseID(ev.Path); id != 0 {
+				ts.set(id, t)
+			}
+		}
+		ts.mu.Unlock()
+	}
+	return ctx.Err()
+}
+
+// expireLeases starts to revoke the expired leases, after a majority has responded. All servers
+// do that, and a keep-alive that arrives first defeats them all. Each revocation takes a slot.
+func (s *Server) expireLeases(ctx context.Context, slots *semaphore.Weighted) {
+	due := s.timers.due()
+	if len(due) == 0 {
+		return
+	}
+	s.wg.Go(func() { // if the caller waited for the slots, that would look like an outage
+		for id, t := range due {
+			if err := slots.Acquire(ctx, 1); err != nil {
+				return
+			}
+			s.wg.Go(func() {
+				defer slots.Release(1)
+				s.expire(ctx, id, t)
+			})
+		}
+	})
+}
+
+// expire revokes a lease whose timer has run out.
+func (s *Server) expire(ctx context.Context, id int64, t *timer) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	end := s.leaseEnd(id, "has ended")
+	var err error
+	if t.rev != 0 {
+		end = s.leaseEnd(id, "has expired")
+		err = s.deleteExpired(ctx, id, t, end.message)
+	}
+	if err == nil {
+		_, err = s.finishRevocation(ctx, id, end)
+	}
+	if err != nil && !errors.Is(err, client.ErrRevMismatch) {
+		s.cfg.Log.Debug("etcd port: revoking a lease failed", "lease", etcdfile.LeaseName(id), "err", err)
+	}
+	ts := &s.timers
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	t.running = false
+	if err == nil && ts.leases[id] == t {
+		ts.set(id, nil)
+	}
+}
+
+// deleteExpired deletes the file of a lease, unless it was renewed. It does not wait for the
+// end of an outage.
+func (s *Server) deleteExpired(ctx context.Context, id int64, t *timer, message string) error {
+	ctx, cancel := context.WithTimeout(ctx, s.timers.outage)
+	defer cancel()
+	path := etcdfile.Lease(id)
+	_, err := s.db.Txn(ctx, client.Txn{
+		If:      []client.Cond{client.Unchanged(path, t.rev)},
+		Do:      []client.Op{client.DelOp(path)},
+		Message: message,
+	})
+	if err == nil {
+		s.expired.Inc()
+	}
+	return err
+}

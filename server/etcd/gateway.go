@@ -1,0 +1,305 @@
+package etcd
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
+	"github.com/doozer-store/doozer/internal/format/frame"
+	"github.com/doozer-store/doozer/internal/format/jsonsize"
+	"github.com/doozer-store/doozer/internal/sys/transfer"
+	"github.com/doozer-store/doozer/server/quota"
+)
+
+// routes has the paths below /v3/ of each method. A path that ends in a slash also stands
+// for its siblings, which are refused in the same way.
+var routes = map[string][]string{
+	"Range":           {"kv/range"},
+	"Put":             {"kv/put"},
+	"DeleteRange":     {"kv/deleterange"},
+	"Txn":             {"kv/txn"},
+	"Compact":         {"kv/compaction"},
+	"Watch":           {"watch"},
+	"LeaseGrant":      {"lease/grant"},
+	"LeaseKeepAlive":  {"lease/keepalive"},
+	"LeaseRevoke":     {"lease/revoke", "kv/lease/revoke"},
+	"LeaseTimeToLive": {"lease/timetolive", "kv/lease/timetolive"},
+	"LeaseLeases":     {"lease/leases", "kv/lease/leases"},
+	"MemberList":      {"cluster/member/list"},
+	"MemberAdd":       {"cluster/member/add"},
+	"MemberRemove":    {"cluster/member/remove"},
+	"MemberUpdate":    {"cluster/member/update"},
+	"MemberPromote":   {"cluster/member/promote"},
+	"Status":          {"maintenance/status"},
+	"Alarm":           {"maintenance/alarm"},
+	"Defragment":      {"maintenance/defragment"},
+	"Hash":            {"maintenance/hash"},
+	"HashKV":          {"maintenance/hashkv"},
+	"Snapshot":        {"maintenance/snapshot"},
+	"MoveLeader":      {"maintenance/transfer-leadership"},
+	"Downgrade":       {"maintenance/downgrade"},
+	"Authenticate":    {"auth/authenticate"},
+	"AuthStatus":      {"auth/status"},
+	"AuthEnable":      {"auth/enable"},
+	"AuthDisable":     {"auth/disable"},
+	"UserAdd":         {"auth/user/"},
+	"RoleAdd":         {"auth/role/"},
+	"Lock":            {"lock/lock"},
+	"Unlock":          {"lock/unlock"},
+	"Campaign":        {"election/campaign"},
+	"Proclaim":        {"election/proclaim"},
+	"Leader":          {"election/leader"},
+	"Observe":         {"election/observe"},
+	"Resign":          {"election/resign"},
+}
+
+// httpStatus has the status of each code, as in etcd's gateway. All others have 500.
+var httpStatus = map[codes.Code]int{
+	codes.InvalidArgument:    400,
+	codes.FailedPrecondition: 400,
+	codes.OutOfRange:         400,
+	codes.Unauthenticated:    401,
+	codes.PermissionDenied:   403,
+	codes.NotFound:           404,
+	codes.ResourceExhausted:  429,
+	codes.Unimplemented:      501,
+	codes.Unavailable:        503,
+	codes.DeadlineExceeded:   504,
+}
+
+// envelope is the text around a response or an error.
+type envelope struct{ before, after string }
+
+var (
+	noEnvelope   = envelope{}
+	streamResult = envelope{`{"result":`, "}\n"}
+	streamError  = envelope{`{"error":`, "}\n"}
+)
+
+// newGateway returns the server for calls as JSON, /version and the health probes.
+func (s *Server) newGateway() *http.Server {
+	mux := http.NewServeMux()
+	route := func(service, name string, serve func(x *exchange)) {
+		for _, path := range routes[name] {
+			h := func(w http.ResponseWriter, r *http.Request) { s.serveJSON(w, r, "/"+service+"/"+name, serve) }
+			mux.HandleFunc("POST /v3/"+path, h)
+			mux.HandleFunc("POST /v3beta/"+path, h)
+		}
+	}
+	for _, service := range services {
+		for _, m := range service.Methods {
+			route(service.ServiceName, m.MethodName, func(x *exchange) { x.unary(m.Handler) })
+		}
+		for _, m := range service.Streams {
+			route(service.ServiceName, m.StreamName, func(x *exchange) { x.stream(m.Handler) })
+		}
+	}
+	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"etcdserver":%q,"etcdcluster":%q}`, version, version)
+	})
+	s.routeProbes(mux)
+	return &http.Server{
+		Handler:           mux,
+		MaxHeaderBytes:    maxHeader,
+		ReadHeaderTimeout: s.limits.HandshakeTimeout,
+		IdleTimeout:       idleTimeout,
+		ErrorLog:          slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelDebug),
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			ctx = transfer.WithLink(ctx, c)
+			return peer.NewContext(ctx, &peer.Peer{Addr: c.RemoteAddr(), LocalAddr: c.LocalAddr(), AuthInfo: c.(*conn).info})
+		},
+		ConnState: func(_ net.Conn, state http.ConnState) {
+			switch state {
+			case http.StateNew:
+				s.wg.Add(1)
+			case http.StateClosed:
+				s.wg.Done()
+			}
+		},
+	}
+}
+
+// exchange is an HTTP request in the shape of a gRPC stream.
+type exchange struct {
+	grpc.ServerStream // nil; its other methods are not called
+
+	s      *Server
+	method string
+	w      http.ResponseWriter
+	r      *http.Request
+	ctx    context.Context
+	client *transfer.Response
+	hold   quota.Hold         // for the requests
+	room   *quota.Reservation // for each response
+	in     *json.Decoder
+	sent   bool
+}
+
+func (s *Server) serveJSON(w http.ResponseWriter, r *http.Request, method string, serve func(*exchange)) {
+	w.Header().Set("Content-Type", "application/json")
+	md := metadata.MD{rpctypes.MetadataRequireLeaderKey: r.Header.Values("Grpc-Metadata-" + rpctypes.MetadataRequireLeaderKey)}
+	if header := r.Header.Get("Authorization"); header != "" {
+		md.Set("authorization", bearer(header))
+	}
+	x := &exchange{s: s, method: method, w: w, r: r, ctx: metadata.NewIncomingContext(r.Context(), md)}
+	x.client = transfer.NewResponse(r.Context(), w, w, sendTimeout)
+	if r.Header.Get("Origin") != "" { // any web page could write through a browser on this machine
+		x.fail(noEnvelope, status.Error(codes.PermissionDenied, "the etcd port does not serve browsers; use doozer's web port"))
+		return
+	}
+	if err := s.awaitOpen(); err != nil {
+		s.countCall(method, err)
+		x.fail(noEnvelope, err)
+		return
+	}
+	x.room = s.gate.NewReservation(x.ctx)
+	defer x.room.Release()
+	x.ctx = quota.WithReservation(x.ctx, x.room)
+	x.hold = s.gate.ShareOf(x.ctx).NewHold()
+	defer x.hold.Release()
+	serve(x)
+}
+
+func (x *exchange) unary(handler grpc.MethodHandler) {
+	res, err := x.s.call(x.ctx, x.method, func(ctx context.Context) (any, error) {
+		if err := x.readBody(); err != nil {
+			return nil, err
+		}
+		return handler(x.s, ctx, func(m any) error {
+			if err := x.RecvMsg(m); err != io.EOF {
+				return err
+			}
+			return nil // an empty body is an empty request
+		}, nil)
+	})
+	if err != nil {
+		x.fail(noEnvelope, err)
+		return
+	}
+	_ = x.write(noEnvelope, res) // the client is gone
+}
+
+func (x *exchange) stream(handler grpc.StreamHandler) {
+	err := x.s.callStream(x.s, x, x.method, func(srv any, st grpc.ServerStream) error {
+		if err := x.readBody(); err != nil {
+			return err
+		}
+		return handler(srv, st)
+	})
+	if err != nil {
+		x.fail(streamError, err)
+	}
+}
+
+// readBody reads all requests, after the gate has admitted the caller.
+func (x *exchange) readBody() error {
+	limit := int64(2 * maxMessage) // values are in base64
+	if slices.Contains(openMethods, x.method) {
+		limit = maxHeader
+	}
+	if n := x.r.ContentLength; n >= 0 {
+		limit = min(limit, n)
+	}
+	if x.hold.Resize(int(limit)) != nil {
+		return rpctypes.ErrGRPCRequestTooManyRequests
+	}
+	control := http.NewResponseController(x.w)
+	extend := func() { control.SetReadDeadline(time.Now().Add(requestTimeout)) }
+	extend()
+	body, err := io.ReadAll(io.LimitReader(transfer.NewReader(x.r.Body, extend), limit+1))
+	if err != nil {
+		return rpctypes.ErrGRPCTimeout // the client has stalled or left
+	}
+	if int64(len(body)) > limit {
+		return rpctypes.ErrGRPCRequestTooLarge
+	}
+	control.SetReadDeadline(time.Time{})
+	elements := jsonsize.Elements(body)
+	if elements > maxElements {
+		return rpctypes.ErrGRPCTooManyOps
+	}
+	// The body, the decoder's buffer, a raw message and its fields have about the same size.
+	if x.hold.Resize(4*len(body)+elements*elementBytes) != nil {
+		return rpctypes.ErrGRPCRequestTooManyRequests
+	}
+	x.in = json.NewDecoder(bytes.NewReader(body))
+	return nil
+}
+
+func (x *exchange) Context() context.Context { return x.ctx }
+
+func (x *exchange) RecvMsg(m any) error {
+	var raw json.RawMessage
+	err := x.in.Decode(&raw)
+	if err == nil {
+		err = protojson.UnmarshalOptions{DiscardUnknown: true, RecursionLimit: frame.MaxDepth}.Unmarshal(raw, m.(proto.Message))
+	}
+	if err != nil && err != io.EOF {
+		return status.Error(codes.InvalidArgument, err.Error())
+	}
+	return err
+}
+
+func (x *exchange) SendMsg(m any) error {
+	return x.write(streamResult, m)
+}
+
+// write writes m in an envelope.
+func (x *exchange) write(e envelope, m any) error {
+	size := proto.Size(m.(proto.Message))
+	if err := x.room.Await(x.ctx, size); err != nil {
+		return err
+	}
+	x.sent = true
+	return x.room.WriteJSON(x.client, func() error {
+		w := bufio.NewWriterSize(x.client, min(4*size+256, largeJSON))
+		w.WriteString(e.before)
+		if err := writeJSON(w, m.(proto.Message)); err != nil {
+			return err
+		}
+		w.WriteString(e.after)
+		if err := w.Flush(); err != nil || e == noEnvelope {
+			return err
+		}
+		return x.client.Flush()
+	})
+}
+
+// fail writes an error in an envelope. It has the fields of all versions of etcd's gateway,
+// because clients still read the old ones. APISIX needs http_code and http_status.
+func (x *exchange) fail(e envelope, err error) {
+	s := status.Convert(err)
+	httpCode := cmp.Or(httpStatus[s.Code()], http.StatusInternalServerError)
+	if !x.sent {
+		x.w.WriteHeader(httpCode)
+	}
+	b, _ := json.Marshal(map[string]any{
+		"error":       s.Message(),
+		"message":     s.Message(),
+		"code":        s.Code(),
+		"grpc_code":   s.Code(),
+		"http_code":   httpCode,
+		"http_status": http.StatusText(httpCode),
+	})
+	x.sent = true
+	_, _ = x.client.Write(slices.Concat([]byte(e.before), b, []byte(e.after))) // the client is gone
+}

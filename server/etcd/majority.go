@@ -1,0 +1,59 @@
+package etcd
+
+import (
+	"context"
+	"slices"
+
+	"golang.org/x/sync/semaphore"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
+)
+
+// followNode updates the term at every probeEvery, until ctx is done. If the node
+// has had a confirmation meanwhile, it also revokes the leases that have expired.
+func (s *Server) followNode(ctx context.Context) {
+	revocations := semaphore.NewWeighted(maxParallel)
+	confirmed := s.cfg.Fresh.Confirmed()
+	for sleep.For(ctx, probeEvery) == nil {
+		if s.checkQuarantine() != nil {
+			continue
+		}
+		s.term.Store(s.cfg.Raft().Term)
+		if latest := s.cfg.Fresh.Confirmed(); !latest.Equal(confirmed) {
+			confirmed = latest
+			s.expireLeases(ctx, revocations)
+		}
+		if s.timers.any() { // the pause of an idle node would look like an outage
+			s.cfg.Fresh.Hurry()
+		}
+	}
+}
+
+// tryToSync waits until the node has all acknowledged writes, unless it has no majority.
+func (s *Server) tryToSync(ctx context.Context) {
+	if s.lacksLeader() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, noLeaderAfter*s.cfg.ElectionTimeout)
+	defer cancel()
+	_, _ = s.db.Rev(ctx) // the caller continues with what the node has
+}
+
+// checkLeader returns an error if the caller requires a leader and the node lacks one.
+func (s *Server) checkLeader(ctx context.Context) error {
+	if requiresLeader(ctx) && s.lacksLeader() {
+		return rpctypes.ErrGRPCNoLeader
+	}
+	return nil
+}
+
+func requiresLeader(ctx context.Context) bool {
+	values := metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey)
+	return slices.Contains(values, rpctypes.MetadataHasLeader)
+}
+
+func (s *Server) lacksLeader() bool {
+	return s.cfg.Fresh.Wait() > noLeaderAfter*s.cfg.ElectionTimeout || s.checkQuarantine() != nil
+}

@@ -1,0 +1,161 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/grpc/credentials"
+
+	"github.com/doozer-store/doozer/consensus"
+	"github.com/doozer-store/doozer/consensus/transport"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
+	"github.com/doozer-store/doozer/proto/peerpb"
+	"github.com/doozer-store/doozer/server/ports"
+)
+
+// Connect creates the transport to the peers, which takes ownership of lis even if Connect
+// fails. The caller closes the transport. It does nothing before Start.
+func (m *Member) Connect(lis *ports.Port) (_ *transport.Transport, err error) {
+	h := peerHandler{m}
+	bootstrap := m.id.BootstrapID()
+	c := transport.Config{
+		ID: m.id.ID, Name: m.id.Name, Version: m.cfg.Version,
+		Listener: lis, Peers: m.roster.Peers(), Advertise: m.cfg.Addrs.PeerAdvertise, ClientAddr: m.cfg.Addrs.Advertise,
+		BootstrapID: bootstrap[:], Incarnation: m.id.IncarnationID(), Level: NewestLevel,
+		ClusterID: m.clusterID, Epoch: m.epoch, Past: m.past.Message, Authorize: m.trust.authorize, Unknown: m.trust.authorizeUnknown,
+		// A peer that has moved may be unable to update /ctl before the other nodes can
+		// reach it.
+		Moved:   func(id uint64, addr string) { m.updatePeer(id, "", addr) },
+		Handler: h, Tree: m.verifier.tree, Progress: h.progress, OpenSnapshot: h.openSnapshot, Now: m.cfg.Clock,
+		Credentials:     m.cfg.Keys.Serve(),
+		DialCredentials: func(id uint64) credentials.TransportCredentials { return m.cfg.Keys.DialPeer(m.roster.Name(id)) },
+		Surplus:         lis.Surplus, Logger: m.log,
+	}
+	if m.cfg.Network.Custom != nil { // the transport's own dialer tunes TCP connections
+		c.Dial = m.cfg.Network.Dial
+	}
+	m.transport, err = transport.New(c)
+	return m.transport, err
+}
+
+// Raft returns the transport for consensus. It sends nothing until the cluster is founded.
+func (m *Member) Raft() consensus.Transport { return foundedTransport{m} }
+
+type foundedTransport struct{ *Member }
+
+func (w foundedTransport) Send(msgs []*raftpb.Message) {
+	if w.founded.Load() { // until then, send nothing that this node would have to remember
+		w.transport.Send(msgs)
+	}
+}
+
+func (w foundedTransport) Connected(id uint64) bool {
+	return w.founded.Load() && w.transport.Connected(id)
+}
+
+func (w foundedTransport) Forward(to, term uint64, group []byte) bool {
+	return w.founded.Load() && w.transport.Forward(to, term, []uint64{0}, [][]byte{group})
+}
+
+// Forwarding lets consensus pace large commands.
+func (w foundedTransport) Forwarding(to uint64) int { return w.transport.Forwarding(to) }
+
+// peerHandler passes messages from peers to consensus and to the verifier.
+type peerHandler struct{ *Member }
+
+func (h peerHandler) Receive(from uint64, msgs []*raftpb.Message) {
+	if !h.founded.Load() {
+		h.founding.messageFrom(from)
+		return
+	}
+	h.consensus.Receive(from, msgs)
+}
+
+func (h peerHandler) ReceiveForward(from, term uint64, _ []uint64, groups [][]byte) {
+	for _, g := range groups {
+		h.consensus.ReceiveForward(from, term, g)
+	}
+}
+
+func (h peerHandler) ReceiveHash(from, index uint64, rev int64, hash uint64) {
+	h.verifier.record(from, index, rev, hash)
+}
+
+func (h peerHandler) ReceiveSnapshot(from uint64, m *raftpb.Message, r io.Reader) error {
+	if !h.founded.Load() {
+		return errNotFounded
+	}
+	h.snapshotBytes.Store(0)
+	return h.consensus.ReceiveSnapshot(from, m, io.TeeReader(r, &h.snapshotBytes))
+}
+
+func (h peerHandler) PeerUp(id uint64) error {
+	if p, ok := h.transport.Peer(id); ok && p.Past == nil {
+		err := tooOld(p.Name, p.Version)
+		h.setTrouble(id, err.Error())
+		return err
+	}
+	// This node must know the clocks of a majority before it can lead.
+	h.clocks.update()
+	sleep.Wake(h.clocks.wake)
+	if !h.founded.Load() {
+		return h.founding.peerUp(id)
+	}
+	if err := h.trust.checkConnected(id); err != nil {
+		return err
+	}
+	h.refusals.accepted(id)
+	h.consensus.PeerUp(id)
+	return nil
+}
+
+func (h peerHandler) PeerDown(id uint64, refused bool) {
+	h.founding.peerDown(id)
+	h.consensus.PeerDown(id, refused)
+}
+
+func (h peerHandler) Unreachable(id uint64)             { h.consensus.Unreachable(id) }
+func (h peerHandler) SnapshotSent(id uint64, err error) { h.consensus.SnapshotSent(id, err) }
+
+func (h peerHandler) openSnapshot() (transport.SnapshotMeta, io.ReadCloser, error) {
+	m, r, err := h.machine.OpenSnapshot()
+	return transport.SnapshotMeta(m), r, err
+}
+
+// progress returns the progress of the members' logs if this node leads, for a peer
+// that requests it.
+func (h peerHandler) progress() []*peerpb.MemberProgress {
+	st := h.consensus.Status()
+	if st.Leader != st.ID {
+		return nil
+	}
+	var known []*peerpb.MemberProgress
+	for _, m := range st.Members {
+		known = append(known, &peerpb.MemberProgress{Id: m.ID, Match: m.Match, SilentMs: uint64(m.Silent.Milliseconds())})
+	}
+	return known
+}
+
+// LeaderProgress requests the progress of the members' logs from the leader. It
+// returns nil if the leader does not respond before ctx is done.
+func (m *Member) LeaderProgress(ctx context.Context, leader uint64) []consensus.MemberStatus {
+	known, err := m.transport.Progress(ctx, leader)
+	if err != nil {
+		m.log.Debug("can't get the members' progress from the leader", "leader", leader, "err", err)
+	}
+	var members []consensus.MemberStatus
+	for _, p := range known {
+		members = append(members, consensus.MemberStatus{ID: p.GetId(), Match: p.GetMatch(), Silent: time.Duration(p.GetSilentMs()) * time.Millisecond})
+	}
+	return members
+}
+
+// Refused handles a refusal by a peer.
+func (h peerHandler) Refused(id uint64, reason error) {
+	h.refusals.add(id, reason)
+}
+
+var errNotFounded = errors.New("this node is waiting for the first members of its cluster")

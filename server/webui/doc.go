@@ -1,0 +1,52 @@
+// Package webui provides the web UI that a node serves on its web port. docs/web.md
+// describes what it shows. The page consists of HTML, style sheets and ES modules. They
+// are embedded from files/ without a build step, and load nothing from other sites.
+// It is not meant for use outside doozer.
+//
+// Handler serves these files, which contain no data. It joins the modules and the
+// style sheets, so that a browser needs one request for each (bundle.go). The page
+// reads all data from the HTTP API, by relative URLs. It uses the token that the user
+// enters or a proxy adds, so it shows only what that token may read.
+//
+// # Modules
+//
+// main.js connects these parts:
+//
+//   - Data: api.js is the client. feed.js has the only watch. collection.js, tree.js
+//     and journal.js keep files, directories and transactions up to date with it.
+//   - State: place.js keeps the view, the path and the rev in the address.
+//   - Views: overview.js, changes.js, change.js, pane.js, nodes.js, locks.js,
+//     services.js, redis.js and rings.js. entries.js lists a directory in the pane.
+//   - Verdicts: members.js judges nodes, and groups.js Redis groups. attention.js lists
+//     the problems, and verdict.js sums them up. instance.js judges the files of a service.
+//   - Frame: side.js, time.js, navigation.js and account.js surround the views.
+//     rights.js decides which buttons the user gets.
+//   - Names: etcd.js decodes the keys and callers of the etcd port, paths.js shows
+//     paths and keys, and nearkey.js finds the key that a path has missed.
+//   - Writes: editor.js saves, restore.js plans an undo, preview.js shows the plan, and
+//     undo.js confirms it. gaps.js names the files that don't go back far enough.
+//     directory.js deletes and exports a directory. Every write has a condition on the
+//     files that it changes.
+//
+// A view builds its whole content for each update. The function patch of dom.js then
+// changes only the nodes that differ, so readers keep their selection and focus.
+//
+// # Stored data
+//
+// Names and values are added to the document only as text (dom.js). The page's
+// Content-Security-Policy forbids inline scripts and styles, other origins, and markup
+// created from strings.
+//
+// # Tests
+//
+// The tests run nodes and control the page in headless Chromium, using the DevTools
+// protocol over a pipe (chromium_test.go). If DOOZER_SCREENSHOTS is set to a
+// directory, they write screenshots there: dark, light and in phone width.
+// In the long tier, login_test.go puts nginx and oauth2-proxy in front of the nodes.
+//
+// # Types
+//
+// make js-lint checks the JSDoc types of all modules with TypeScript in strict mode. types/
+// declares the data of the HTTP API and the JSON that programs store. It is not embedded.
+// Where the checker can't prove a type, use the functions of narrow.js instead of a cast.
+package webui

@@ -1,0 +1,223 @@
+package webui_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/doozer-store/doozer/internal/format/livestate"
+	"github.com/doozer-store/doozer/store"
+)
+
+// The tests in this file call single modules of the page.
+
+// modules runs them in a document that has no other scripts.
+func (w *world) modules() {
+	w.open(w.url + "livez")
+	w.until("location.pathname === '/livez'")
+	w.globs()
+	w.livestate()
+	w.instances()
+	w.etcdFormat()
+	w.merges()
+	w.summaries()
+	w.times()
+	w.verdicts()
+	w.members()
+}
+
+// call evaluates an expression in which m is the module with the given name.
+func (w *world) call(module, expression string, result any) {
+	w.t.Helper()
+	if err := w.eval(fmt.Sprintf("import('/page/%s.js').then(m => %s)", module, expression), result); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// globs checks that the page matches paths in the same way as the store, and that a
+// search in any case finds them.
+func (w *world) globs() {
+	paths := []string{"/g/a/b", "/g/ab", "/g/b", "/g/x/a", "/g/x/y/a", "/b", "/ä", "/g/é", "/G/Ab", "/g/É", "/g/MaxConns"}
+	matcher := func(glob string) func(string) bool {
+		g, err := store.CompileGlob(glob)
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		return g.Match
+	}
+	for _, glob := range []string{
+		"/g/ab", "/g/a*", "/g/a**", "/g/*", "/g/**", "/g/**/a", "/g/**a", "/g/*/a", "/g/?", "/g/a?",
+		"/**/b", "/g/***", "/?", "/**", "/g/é", "/**maxconn**",
+	} {
+		var got struct{ Paths, AnyCase, Below []string }
+		w.call("glob", fmt.Sprintf("({ paths: %s.split(' ').filter(m.matcher(%s)), anyCase: m.anyCase(%[2]s), below: m.globsBelow('/g', %[2]s) })",
+			quote(strings.Join(paths, " ")), quote(glob)), &got)
+		for _, path := range paths {
+			if want := matcher(glob)(path); slices.Contains(got.Paths, path) != want {
+				w.t.Errorf("%s matches %s: %t", glob, path, !want)
+			}
+			below := slices.ContainsFunc(got.Below, func(g string) bool { return matcher(g)(path) })
+			if below != (matcher(glob)(path) && strings.HasPrefix(path, "/g/")) {
+				w.t.Errorf("%s below /g is %q, which matches %s: %t", glob, got.Below, path, below)
+			}
+			if matcher(glob)(strings.ToLower(path)) && !slices.ContainsFunc(got.AnyCase, func(g string) bool { return matcher(g)(path) }) {
+				w.t.Errorf("none of %q matches %s", got.AnyCase, path)
+			}
+		}
+	}
+}
+
+// livestate checks that the page and package livestate agree about the files of
+// programs.
+func (w *world) livestate() {
+	const id = "0123456789abcdef0123456789ABCDEF"
+	paths := []string{
+		"/app/x", "/session/timeout", "/session/" + id, "/lock/a/b/conf", "/lock/a/e/" + id + "-1",
+		"/service/web/db-1", "/service/web/" + strings.ToLower(id) + "-1",
+		"/sequence/n", "/redis/host", "/redis/a/master", "/queue/a/ready/x",
+	}
+	values := []string{"", "7\n", `{"v":1,"ttl_ms":1}`, `{"v":1,"mode":"mutex","limit":1}`, `{"tries":0,"ttr_ms":1}` + "\nx"}
+	values = append(values, `{"v":1,"addr":"h:1","meta":{"a":"`+strings.Repeat("x", 3000)+`"}}`)
+	for _, path := range paths {
+		for _, value := range values {
+			var got string
+			call := fmt.Sprintf("m.kindOf(%s, new TextEncoder().encode(%s))", quote(path), quote(value))
+			w.call("livestate", call+" || 'files'", &got)
+			if want := livestate.KindOf(path, []byte(value)); got != want.String() {
+				w.t.Errorf("%s = %q, want %q", call, got, want)
+			}
+		}
+	}
+}
+
+// instances checks that the page lists and skips the same files as the registry.
+func (w *world) instances() {
+	var cases struct {
+		Listed, Other []string          // values of files
+		Skipped       map[string]string // a part of the reason, by value
+		Plain, Markup []string          // addresses
+	}
+	for _, name := range []string{"files.json", "addresses.json"} {
+		text, err := os.ReadFile("../../client/registry/testdata/" + name)
+		if err := errors.Join(err, json.Unmarshal(text, &cases)); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+	want := cases.Skipped
+	for _, value := range cases.Listed {
+		want[value] = "listed"
+	}
+	for _, value := range cases.Other {
+		want[value] = "no instance"
+	}
+	for _, addr := range cases.Plain {
+		want[`{"v":1,"addr":`+quote(addr)+"}"] = "listed"
+	}
+	for _, addr := range cases.Markup {
+		want[`{"v":1,"addr":`+quote(addr)+"}"] = "address"
+	}
+	const verdict = "(m.instanceOf(new TextEncoder().encode(%s)) ?? { problem: 'no instance' }).problem ?? 'listed'"
+	for value, part := range want {
+		var got string
+		w.call("instance", fmt.Sprintf(verdict, quote(value)), &got)
+		if !strings.Contains(got, part) {
+			w.t.Errorf("the instance %q: got %q, want %q", value, got, part)
+		}
+	}
+}
+
+func (w *world) merges() {
+	const conflict = ""
+	for _, c := range []struct{ base, mine, theirs, want string }{
+		{"a\nb\nc\n", "A\nb\nc\n", "a\nb\nC\n", "A\nb\nC\n"},
+		{"a\nb\n", "A\nb\n", "a\nB\n", "A\nB\n"},
+		{"a\nb", "A\nb", "a\nB", "A\nB"},
+		{"a\nb\nc\n", "b\nc\n", "a\nb\nc\nd\n", "b\nc\nd\n"},
+		{"a\nb\n", "a\nx\nb\n", "a\nB\n", "a\nx\nB\n"},
+		{"a\nb\n", "A\nb\n", "A\nB\n", conflict}, // their two lines are one edit
+		{"a\nb\nc\n", "A\nb\nc\n", "A\nb\nC\n", "A\nb\nC\n"},
+		{"a\r\nb\r\n", "A\r\nb\r\n", "a\r\nB\r\n", "A\r\nB\r\n"},
+		{"a\n", "b\n", "c\n", conflict},
+		{"a\nb\n", "a\n", "a\nB\n", conflict},
+		{"a\n", "a\nb\n", "a\nc\n", conflict},
+		{`{"a": 1, "b": "x,y"}`, `{"a": 2, "b": "x,y"}`, `{"a": 1, "b": "x,z"}`, `{"a": 2, "b": "x,z"}`},
+		{"a: 1\n", "t: 30\na: 1\n", "a: 1\nt: 5\n", conflict},
+		{"A=1\n", "export T=30\nA=1\n", "A=1\nT=5\n", conflict},
+		{"a: 1\n", "db:\n  x: 1\na: 1\n", "a: 1\ndb:\n  y: 1\n", conflict},
+		{"a:\nb:\n", "a:\n  t: 1\nb:\n", "a:\nb:\n  t: 2\n", "a:\n  t: 1\nb:\n  t: 2\n"},
+		{"[a]\n[b]\n", "[a]\nt=1\n[b]\n", "[a]\n[b]\nt=2\n", "[a]\nt=1\n[b]\nt=2\n"},
+		{"- x\n", "- n: 1\n- x\n", "- x\n- n: 2\n", "- n: 1\n- x\n- n: 2\n"},
+		{`{"a":1}`, `{"a":2}`, `{"a":3}`, conflict},
+		{`{"a":1,"b":2}`, `{"n":1,"a":1,"b":2}`, `{"a":1,"b":2,"n":2}`, conflict},
+		{"[\n1,\n2\n]\n", "[\n1\n]\n", "[\n1,\n2,\n3\n]\n", conflict},
+	} {
+		for _, sides := range [][2]string{{c.mine, c.theirs}, {c.theirs, c.mine}} {
+			var got struct {
+				Text  string
+				Clean bool
+			}
+			w.call("merge", fmt.Sprintf("m.merge(%s, %s, %s)", quote(c.base), quote(sides[0]), quote(sides[1])), &got)
+			if got.Clean != (c.want != conflict) || got.Clean && got.Text != c.want {
+				w.t.Errorf("%q with %q: got %+v, want %q", c.base, sides, got, c.want)
+			}
+		}
+	}
+}
+
+func (w *world) summaries() {
+	for _, c := range []struct{ before, after, want string }{
+		{"12", "20", "12 → 20"},
+		{"a=1\nworkers=12\n", "a=1\nworkers=20\n", "workers 12 → 20"},
+		{"db:\n  pool: 4\npool: 1\n", "db:\n  pool: 5\npool: 1\n", "db.pool 4 → 5"},
+		{`{"a":{"n":12345678901234567890}}`, `{"a": {"n": 12345678901234567891}}`, "a.n 12345678901234567890 → 12345678901234567891"},
+		{`{"zones":["a","c"]}`, `{"zones":["a","b","c"]}`, `zones "b"`},
+		{"a: 1\nb: 2\n", "b: 2\na: 1\n", "only spacing or order changed"},
+		{"password: old", "password: new", "password value hidden"},
+		{"export DB_PASS=a\nexport N=1", "export DB_PASS=b\nexport N=2", "DB_PASS value hiddenN 1 → 2"},
+		{"requirepass old", "requirepass new", "value hidden"},
+		{"db: pg://ann:old@h", "db: pg://h", "db value hidden"},
+		{"token: |\n  a", "token: |\n  a\n  b", "token value hidden"},
+		{"[secrets]\ndb=old", "[secrets]\ndb=new", "secrets.db value hidden"},
+		{"- name: PASSWORD\n  value: old", "- name: PASSWORD\n  value: new", "value value hidden"},
+		{"", "-----BEGIN PRIVATE KEY-----\nabc=\n", "value hidden"},
+		{"\x00", "\x00\x01", "1 byte → 2 bytes of binary data"},
+	} {
+		var got string
+		w.call("summary", fmt.Sprintf("m.summaryView(m.summarize(...[%s, %s].map(t => new TextEncoder().encode(t)))).textContent",
+			quote(c.before), quote(c.after)), &got)
+		if got != c.want {
+			w.t.Errorf("%q to %q: got %q, want %q", c.before, c.after, got, c.want)
+		}
+	}
+}
+
+func (w *world) times() {
+	for text, want := range map[string]string{
+		"14:05": "10 14:05:00", "16:00": "9 16:00:00", "Yesterday  9:30": "9 09:30:00", "today": "10 00:00:00", "2026-03-08 14:05:07": "8 14:05:07",
+		"10m": "10 14:50:00", "2 hours ago": "10 13:00:00", "812": "rev 812", "rev 812": "rev 812",
+		"25:00": "", "2026-02-30": "", "config": "", "": "",
+	} {
+		var got string
+		w.call("when", fmt.Sprintf(`{
+			const when = m.parseWhen(%s, +new Date(2026, 2, 10, 15)), t = new Date(when?.time)
+			return !when ? '' : when.rev ? 'rev ' + when.rev : t.getDate() + ' ' + t.toTimeString().slice(0, 8)
+		}`, quote(text)), &got)
+		if got != want {
+			w.t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+
+	// The axis is proportional to time: a day of edits fills it, whatever their revs.
+	var got []float64
+	w.call("axis", `{
+		const txns = [0, 12, 23].map((hours, rev) => ({ rev, time: new Date(hours * 3600e3).toISOString() }))
+		const axis = new m.Axis(txns, 24 * 3600e3, 700)
+		return txns.map((t) => axis.share(Date.parse(t.time)))
+	}`, &got)
+	if got[0] > 0.05 || got[1] < 0.45 || got[1] > 0.55 || got[2] < 0.9 {
+		w.t.Errorf("edits at 0, 12 and 23 o'clock are at %v of a day's axis", got)
+	}
+}

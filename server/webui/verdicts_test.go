@@ -1,0 +1,164 @@
+package webui_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/doozertest"
+)
+
+// redisGroup is the state of a group with the master a and the replica b.
+type redisGroup struct {
+	conf     failover.Conf
+	register failover.Register
+	nodes    [2]failover.Node
+	stats    [2]failover.Stat
+}
+
+// writeGroup writes the files of a healthy group after change has altered them.
+func (w *world) writeGroup(session string, change func(*redisGroup)) {
+	g := redisGroup{
+		conf:     failover.NewConf(2),
+		register: failover.Register{State: failover.Running, Node: "a", Addr: "a:1", Session: session},
+		nodes:    [2]failover.Node{{Name: "a", Session: session}, {Name: "b", Session: session}},
+		stats:    [2]failover.Stat{{Role: failover.RoleMaster, Gate: "open"}, {Role: failover.RoleReplica, Link: "up"}},
+	}
+	change(&g)
+	p := failover.Paths("cache")
+	epoch := w.txn("", client.SetOp(p.Conf(), g.conf.Encode()), client.SetOp(p.Register(), g.register.Encode()))
+	var ops []client.Op
+	for i, n := range g.nodes {
+		g.stats[i].Epoch = epoch
+		ops = append(ops, client.SetOp(p.Node(n.Name), n.Encode()), client.SetOp(p.Stat(n.Name), g.stats[i].Encode()))
+	}
+	w.txn("", ops...)
+}
+
+// redis shows a healthy group.
+func (w *world) redis() {
+	w.writeGroup(w.session().ID(), func(*redisGroup) {})
+	w.open(w.url + "#/")
+	w.click(".views a", "Redis")
+	w.shows(".cluster header", "1 Redis group")
+	w.shows(".card", "cache", "master", "replica")
+}
+
+// redisVerdicts checks that the overview shows each problem of a Redis group.
+func (w *world) redisVerdicts() {
+	w = newWorld(w.browser, doozertest.Start(w.t, doozertest.Options{}))
+	id := w.session().ID()
+	w.set("/redis/mine/conf", "maxmemory 1gb") // not a group
+	w.set("/redis/cache/conf", string(failover.NewConf(2).Encode()))
+	w.open(w.url)
+	w.shows(".problem", "cache has no master", "lacks 2 servers")
+	for _, row := range []struct {
+		change func(*redisGroup)
+		want   string
+	}{
+		{func(g *redisGroup) { g.stats[0].Warning = "no fence" }, "a: no fence"},
+		{func(g *redisGroup) { g.stats[0].Gate = "closed" }, "rejects writes"},
+		{func(g *redisGroup) { g.nodes[0].Session = "ended" }, "lost the agent of its master"},
+		{func(g *redisGroup) { g.nodes[1].Session = "ended" }, "b: its agent sends no heartbeats"},
+		{func(g *redisGroup) { g.stats[1].NoMaster = true }, "can’t reach its master"},
+		{func(g *redisGroup) { g.stats[1].Link = "down" }, "b: its link"},
+		{func(g *redisGroup) { g.stats[1].Role = failover.RoleDown }, "b: its Redis is down"},
+		{func(g *redisGroup) { g.stats[1].Note = "<b>full</b>" }, "b: <b>full</b>"},
+		{func(g *redisGroup) { g.conf.Paused = true }, "paused"},
+		{func(g *redisGroup) { g.conf.Sync, g.stats[0].Outside = 1, "h:1" }, "counts for WAIT"},
+	} {
+		w.writeGroup(id, row.change)
+		w.shows(".problem", row.want)
+	}
+	w.writeGroup(id, func(*redisGroup) {})
+	w.shows(".verdict", "All is well")
+	w.redis()
+	w.click(".views a", "Overview")
+
+	w.set("/redis/cache/stat/c", string(failover.Stat{Session: id, Note: "can't join"}.Encode()))
+	w.set("/redis/cache/hist/5", string(failover.Hist{To: "a", Ended: 1, AcceptedLoss: true}.Encode()))
+	w.txn("", client.DelOp("/redis/cache/conf"))
+	w.shows(".problem", "c: can't join", "settings were deleted")
+	w.screenshots("redis-1")
+	w.click(".problem a", "Show the group")
+	w.shows(".cluster header", "1 Redis group", "1 needs attention")
+	w.shows(".card", "can't join", "settings were deleted", "lost writes")
+	w.screenshots("redis-2")
+}
+
+// failedChecks checks that the overview withdraws its verdict while it can't read a change.
+func (w *world) failedChecks() {
+	w = newWorld(w.browser, doozertest.Start(w.t, doozertest.Options{}))
+	var broken atomic.Bool
+	w.open(w.proxy(func(node http.Handler) http.Handler {
+		return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+			if broken.Load() && strings.Contains(r.URL.String(), "redis") {
+				http.Error(rw, "broken", http.StatusBadGateway)
+				return
+			}
+			node.ServeHTTP(rw, r)
+		})
+	}))
+	w.shows(".verdict", "All is well")
+	broken.Store(true)
+	w.set("/redis/cache/conf", string(failover.NewConf(2).Encode()))
+	w.shows(".verdict", "Some checks failed")
+	broken.Store(false)
+	w.shows(".problem", "cache has no master")
+}
+
+// verdicts checks that the page says "All is well" only if it has checked everything.
+func (w *world) verdicts() {
+	const inDirectory = "// the page shows only /app"
+	defer w.do("sessionStorage.clear()")
+	for _, row := range []struct{ change, want string }{
+		{"", "All is well"},
+		{"files.ready = false", "Checking …"},
+		{"feed.state = 'connecting'", "Checking …"},
+		{"feed.state = 'lost'", "Some checks failed"},
+		{"files.cut = true", "Some checks failed"},
+		{"files.error = { message: 'timeout' }", "Some checks failed"},
+		{"members.push({ id: 2, connected: true, match: 0 })", "Some checks failed"},
+		{"members.push({ id: 2, connected: true, match: 9 })", "No problems found"},
+		{"files.error = { code: 'DENIED' }", "No problems found"},
+		{"feed.statusError = { code: 'DENIED' }", "No problems found"},
+		{inDirectory, "No problems found"},
+	} {
+		if row.change == inDirectory { // a page reads its directory when it starts
+			w.do("sessionStorage.setItem('doozer.root', '/app')")
+			w.open(w.url + "livez?again")
+			w.until("location.search === '?again'")
+		}
+		var got string
+		w.call("verdict", fmt.Sprintf(`import('/page/feed.js').then(({ feed }) => {
+			const files = { ready: true }, members = [{ id: 1, match: 9 }]
+			Object.assign(feed, { state: 'live', statusError: null, status: { id: 1, leader: 1, hash: 'ab', members } })
+			%s
+			return m.verdictOf([], [files]).title
+		})`, row.change), &got)
+		if got != row.want {
+			w.t.Errorf("after %q: %q, want %q", row.change, got, row.want)
+		}
+	}
+}
+
+// members checks that a node is not down while the leader reaches it, and that the page
+// never offers to spare a voter.
+func (w *world) members() {
+	var got struct {
+		Down   []bool
+		Margin string
+	}
+	w.call("members", `{
+		const states = [{}, {}, {}, { connected: false }, { silent_ms: 9000 }]
+		const members = states.map((state, i) => ({ id: i + 1, voter: true, connected: true, match: 9, ...state }))
+		const all = m.membersOf({ id: 1, leader: 2, members })
+		return { down: all.map((member) => Boolean(member.down)), margin: m.margin(all) }
+	}`, &got)
+	if fmt.Sprint(got.Down) != "[false false false false true]" || !strings.Contains(got.Margin, "doozer cluster ready") {
+		w.t.Errorf("%+v", got)
+	}
+}
