@@ -1,5 +1,5 @@
-// Package backup implements the format of backup files. A file gets its final name
-// only when it is complete.
+// Package backup (internal to doozer) implements the format of backup files. A file gets its
+// final name only when it is complete.
 //
 // # Format
 //

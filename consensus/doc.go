@@ -1,6 +1,6 @@
-// Package consensus replicates commands with raft. Callers propose commands on any node,
-// and all nodes apply them in the same order. The package also decides when a read may
-// be served. It does not access files. It is not meant for use outside doozer.
+// Package consensus (internal to doozer) replicates commands with raft. Callers propose
+// commands on any node, and all nodes apply them in the same order. The package also decides
+// when a read may be served. It does not access files.
 //
 // A Node uses a Log, a Transport and a StateMachine. Its core makes all decisions and does
 // no I/O. A Node drives it with goroutines, and a simulation calls it directly.

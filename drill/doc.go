@@ -1,5 +1,5 @@
-// Package drill tests whether real clusters keep their guarantees during faults. It
-// implements "doozer firedrill". It is not meant for use outside doozer.
+// Package drill (internal to doozer) tests whether real clusters keep their guarantees during
+// faults. It implements "doozer firedrill".
 //
 // [Drills] returns the available drills, and [Conduct] runs them. For each drill it
 // starts a cluster of doozerd processes on loopback (package cluster), with a link

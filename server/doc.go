@@ -1,5 +1,4 @@
-// Package server implements the gRPC API of a node.
-// It is not meant for use outside doozer.
+// Package server (internal to doozer) implements the gRPC API of a node.
 //
 // It translates requests into commands and reads, and submits the commands to
 // consensus. Other packages do the rest: state has the data, watch notifies clients

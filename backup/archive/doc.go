@@ -1,6 +1,5 @@
-// Package archive maintains a continuous backup of a store, from which the store
-// can be restored to any rev. It implements 'doozer archive' and 'doozerd restore'. It
-// is not meant for use outside doozer.
+// Package archive (internal to doozer) maintains a continuous backup of a store, from which
+// the store can be restored to any rev. It implements 'doozer archive' and 'doozerd restore'.
 //
 // An [Archiver] writes an archive. [Open] reads one, and [Dir.Plan] determines which of
 // its files are needed to restore a [Target].

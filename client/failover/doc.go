@@ -50,5 +50,5 @@
 // its session is valid. So Redis itself stops accepting writes when the agent dies,
 // hangs, or loses its connection.
 //
-// Package redis has a map of the agent, and its DESIGN.md the limits of these guarantees.
+// The folder redis has the agent, and redis/DESIGN.md the limits of these guarantees.
 package failover

@@ -1,5 +1,5 @@
-// Package readiness finds out whether a cluster would accept writes without any one of its
-// voters. It uses only what every client can see.
+// Package readiness (internal to doozer) finds out whether a cluster would accept writes
+// without any one of its voters. It uses only what every client can see.
 //
 // The other voters must be a majority, must store entries, and must reach each other without the
 // stopped voter. So Check demands that

@@ -1,6 +1,6 @@
-// Package checkpoint stores the durable state of a node in one bbolt file. The state is
-// a set of records (key, value). The Raft index that it corresponds to is stored in the
-// same transaction. It is not meant for use outside doozer.
+// Package checkpoint (internal to doozer) stores the durable state of a node in one bbolt
+// file. The state is a set of records (key, value). The Raft index that it corresponds to is
+// stored in the same transaction.
 //
 // An Export reads a state as a stream, for another node or a backup, and a Reader decodes
 // it. A Stage is built from such a stream beside the DB, and then replaces its file.

@@ -1,6 +1,5 @@
-// Package wal stores the Raft log on disk. It keeps entries and HardState in segment
-// files, with one write and one fdatasync per batch.
-// It is not meant for use outside doozer.
+// Package wal (internal to doozer) stores the Raft log on disk. It keeps entries and HardState
+// in segment files, with one write and one fdatasync per batch.
 //
 // FS and File abstract the disk. Package faultfs implements them in memory, and simulates
 // power cuts.

@@ -1,7 +1,6 @@
-// Package check verifies the guarantees of a cluster from recorded data. It does
-// not connect to any server. A test records the calls that clients make ([History])
+// Package check (internal to doozer) verifies the guarantees of a cluster from recorded data.
+// It does not connect to any server. A test records the calls that clients make ([History])
 // and the changes that the store reports ([Event]), and the checkers compare them.
-// It is not meant for use outside doozer.
 //
 // The reference for most checks is the committed log. [Merge] builds it from the
 // watches of all nodes, [Ledger] looks up files and changes in it, and

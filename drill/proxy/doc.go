@@ -1,6 +1,6 @@
-// Package proxy provides a faulty network link: a TCP proxy that can stop traffic
-// in one or both directions, delay it, limit its rate, reset connections or lose
-// replies. It is not meant for use outside doozer.
+// Package proxy (internal to doozer) provides a faulty network link: a TCP proxy that can stop
+// traffic in one or both directions, delay it, limit its rate, reset connections or lose
+// replies.
 //
 // A [Link] listens on a loopback port and forwards every connection to one target.
 // Cutting a link acts on TCP like cutting a cable: no bytes arrive, neither end is

@@ -1,4 +1,5 @@
-// Package strace injects faults into the system calls of a running process.
+// Package strace (internal to doozer) injects faults into the system calls of a running
+// process.
 package strace
 
 import (

@@ -1,5 +1,4 @@
-// Package testbed controls clusters of real doozerd processes.
-// It is not meant for use outside doozer.
+// Package testbed (internal to doozer) controls clusters of real doozerd processes.
 //
 // [Start] starts a [Cluster]. Each [Node] has its own data directory, ports and log
 // file. At the end of the test, the nodes are stopped, and a panic or data race in

@@ -1,3 +1,2 @@
-// Package peerpb has the protocol between the nodes of a cluster.
-// It is not meant for use outside doozer.
+// Package peerpb (internal to doozer) has the protocol between the nodes of a cluster.
 package peerpb

@@ -1,5 +1,5 @@
-// Package agent implements the process that runs beside each Redis of a group, for
-// 'doozer redis agent'. It is not meant for use outside doozer.
+// Package agent (internal to doozer) implements the process that runs beside each Redis of a
+// group, for 'doozer redis agent'.
 //
 // An agent registers its Redis, keeps the master's gate open while that is allowed,
 // detects the loss of a master, and carries out its part of a failover. policy.Decide

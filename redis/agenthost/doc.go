@@ -1,6 +1,5 @@
-// Package agenthost runs the agents of one process: one for each group that has a Redis on
-// the host. They share one Sentinel port and one HTTP port. It is not meant for use
-// outside doozer.
+// Package agenthost (internal to doozer) runs the agents of one process: one for each group
+// that has a Redis on the host. They share one Sentinel port and one HTTP port.
 //
 //	err = agents.Run(ctx, agents.Config{Agents: []agent.Config{cache, shop}, Open: open, Sentinel: lis})
 //

@@ -1,5 +1,5 @@
-// Package healthport is the HTTP port of an agent, which reports the state of its Redis to load
-// balancers and Prometheus. It is not meant for use outside doozer.
+// Package healthport (internal to doozer) is the HTTP port of an agent, which reports the
+// state of its Redis to load balancers and Prometheus.
 //
 //	srv := web.NewServer(web.Config{Groups: []web.Group{{Source: agent, Self: "n1"}}})
 //	go srv.Serve(lis)

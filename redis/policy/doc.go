@@ -1,6 +1,7 @@
-// Package policy, which is not for use outside doozer, has the decisions of a Redis agent as pure
-// functions. [Decide] returns the agent's next action, and [Elect] the winner of an election. Package
-// agent observes Redis and executes the actions. The tests do the same in a simulation of whole groups.
+// Package policy (internal to doozer) has the decisions of a Redis agent as pure functions.
+// [Decide] returns the agent's next action, and [Elect] the winner of an election. Package
+// agent observes Redis and executes the actions. The tests do the same in a simulation of
+// whole groups.
 //
 // A server is promoted automatically only if it provably has the group's recent data.
 // Otherwise there is no master until an operator chooses one. The proof is a position

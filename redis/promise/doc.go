@@ -1,4 +1,5 @@
-// Package promise lets a master accept writes during an outage of the store.
+// Package promise (internal to doozer) lets a master accept writes during an outage of the
+// store.
 //
 // With failsafe set in the group's conf, a master may continue while the agents of
 // all other nodes promise not to replace it in the register. It requests promises

@@ -1,5 +1,5 @@
-// Package replica implements the replica's side of Redis's replication protocol,
-// for replicas that keep no data. It is not meant for use outside doozer.
+// Package replica (internal to doozer) implements the replica's side of Redis's replication
+// protocol, for replicas that keep no data.
 //
 // A Conn is one connection. A Gate is a set of connections from an agent to its own
 // Redis, more than that has real replicas. Each connection reads the replication

@@ -1,5 +1,5 @@
-// Package sentinel is the Sentinel port of an agent, at which unmodified clients of Redis
-// Sentinel find the master of a group. It is not meant for use outside doozer.
+// Package sentinel (internal to doozer) is the Sentinel port of an agent, at which unmodified
+// clients of Redis Sentinel find the master of a group.
 //
 // The server speaks the part of the Sentinel protocol that clients use, and answers from
 // a failover.ViewSource. The name of the master is the name of the group.

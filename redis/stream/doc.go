@@ -1,2 +1,3 @@
-// Package stream reads the commands that a Redis master sends to its replicas.
+// Package stream (internal to doozer) reads the commands that a Redis master sends to its
+// replicas.
 package stream

@@ -1,5 +1,5 @@
-// Package viewtest has a source of views that a test controls, and clients of Redis
-// Sentinel in other languages. It is not meant for use outside doozer.
+// Package viewtest (internal to doozer) has a source of views that a test controls, and
+// clients of Redis Sentinel in other languages.
 package viewtest
 
 import (

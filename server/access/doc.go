@@ -1,5 +1,5 @@
-// Package access implements the access rules. It does not depend on connections or
-// requests. It is not meant for use outside doozer.
+// Package access (internal to doozer) implements the access rules. It does not depend on
+// connections or requests.
 //
 // A Table has the rules of one state of the tree, and gives each Caller a Permit. Only this
 // package can create a Permit that grants rights, and the functions that read the tree or

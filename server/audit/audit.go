@@ -1,5 +1,4 @@
-// Package audit records the callers that a node accepts or rejects.
-// It is not meant for use outside doozer.
+// Package audit (internal to doozer) records the callers that a node accepts or rejects.
 //
 // Recorder counts rejections, logs them, combining equal ones into one line, and
 // passes a Notice of each connection, first use of an identity and rejection to the

@@ -1,4 +1,5 @@
-// Package changes reads the history in messages, for logs and watches on all ports.
+// Package changes (internal to doozer) reads the history in messages, for logs and watches on
+// all ports.
 package changes
 
 import (

@@ -1,5 +1,6 @@
-// Package controller changes the members of a cluster while its node leads. It writes the
-// roles to the store, asks package members for the next step, and takes that step.
+// Package controller (internal to doozer) changes the members of a cluster while its node
+// leads. It writes the roles to the store, asks package members for the next step, and takes
+// that step.
 //
 // A Controller has no goroutine, and never waits for a commit. So the simulation runs the same
 // code as a node does, and the controller keeps observing the members while commits are slow.

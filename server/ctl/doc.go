@@ -1,6 +1,6 @@
-// Package ctl defines the files below /ctl that describe the nodes of a cluster. It
-// reads them from a state, and returns the commands that change them. It does no I/O.
-// It is not meant for use outside doozer.
+// Package ctl (internal to doozer) defines the files below /ctl that describe the nodes of a
+// cluster. It reads them from a state, and returns the commands that change them. It does no
+// I/O.
 //
 //	/ctl/node/ID/         name, addr, peer-addr, web, etcd, version, incarnation,
 //	                      memory, role, speaks and wish of a node; see Node

@@ -1,5 +1,5 @@
-// Package datadir keeps the files that identify the data directory of a node.
-// It is not meant for use outside doozer. The exception is Reopen.
+// Package datadir (internal to doozer) keeps the files that identify the data directory of a
+// node.
 //
 //	LOCK           locked (flock) by the process that uses the directory
 //	identity.json  the node that owns the directory; see Identity

@@ -1,5 +1,5 @@
-// Package etcd serves etcd's v3 API, so that programs written for etcd can use doozer.
-// docs/etcd.md lists the differences, and package etcdfile defines the files.
+// Package etcd (internal to doozer) serves etcd's v3 API, so that programs written for etcd
+// can use doozer. docs/etcd.md lists the differences, and package etcdfile defines the files.
 //
 // A [Server] checks the rights of its callers, and then writes in their name, so callers
 // need no rights to its own files. It reads keys and their changes directly from the node's

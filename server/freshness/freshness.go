@@ -1,4 +1,4 @@
-// Package freshness answers the question whether a node is up to date.
+// Package freshness (internal to doozer) answers the question whether a node is up to date.
 //
 // The only proof is a confirmation: a majority names the commit index, and the node applies
 // it. Every linearizable read is one, and a node that has none requests its own.

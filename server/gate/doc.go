@@ -1,5 +1,4 @@
-// Package gate admits callers to the client port.
-// It is not meant for use outside doozer.
+// Package gate (internal to doozer) admits callers to the client port.
 //
 // A Gate checks a caller at three moments:
 //

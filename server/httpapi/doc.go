@@ -1,7 +1,6 @@
-// Package httpapi serves the store over HTTP, below /v1/. Values are sent unchanged, and
-// all other data as JSON. docs/http.md describes each request for people, and
+// Package httpapi (internal to doozer) serves the store over HTTP, below /v1/. Values are sent
+// unchanged, and all other data as JSON. docs/http.md describes each request for people, and
 // openapi.json, which the package also serves, for programs.
-// It is not meant for use outside doozer.
 //
 // A Handler converts requests to calls of a Node. These run the same code as gRPC calls,
 // with the same access rules and limits.

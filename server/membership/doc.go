@@ -1,4 +1,5 @@
-// Package membership decides who belongs to a cluster, and checks the peers of a node.
+// Package membership (internal to doozer) decides who belongs to a cluster, and checks the
+// peers of a node.
 //
 // Package boot calls Open, BeginRun, Claim, Connect, Attach and Start, in this order. In
 // between, it opens the parts that each call needs. Tests with whole nodes are in that package

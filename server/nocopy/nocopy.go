@@ -1,6 +1,6 @@
-// Package nocopy encodes protobuf messages without copying their large values. A full node has no
-// room for a copy for each of a hundred readers, and one response of the etcd port can have all
-// values of the store.
+// Package nocopy (internal to doozer) encodes protobuf messages without copying their large
+// values. A full node has no room for a copy for each of a hundred readers, and one response
+// of the etcd port can have all values of the store.
 package nocopy
 
 import (

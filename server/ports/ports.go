@@ -1,5 +1,5 @@
-// Package ports opens the ports of a node, and chooses the addresses that flags leave
-// open. Its errors name the flag and a remedy.
+// Package ports (internal to doozer) opens the ports of a node, and chooses the addresses that
+// flags leave open. Its errors name the flag and a remedy.
 package ports
 
 import (

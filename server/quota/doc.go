@@ -1,5 +1,4 @@
-// Package quota bounds the resources that clients can use on a node.
-// It is not meant for use outside doozer.
+// Package quota (internal to doozer) bounds the resources that clients can use on a node.
 //
 // Limits has the bounds for all clients together. Shares tracks the usage of each identity, and
 // applies the rate limits of the access rules. A Share is one identity's part of each limit,

@@ -1,6 +1,5 @@
-// Package timeline decides which of several restored copies of a cluster may serve
-// clients. It does no I/O, so real nodes and the simulation share it.
-// It is not meant for use outside doozer.
+// Package timeline (internal to doozer) decides which of several restored copies of a cluster
+// may serve clients. It does no I/O, so real nodes and the simulation share it.
 //
 // Each restore or recovery begins a new timeline. Of two timelines at most one may
 // serve, because each lacks writes that the other has acknowledged. No majority can

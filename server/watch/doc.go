@@ -1,4 +1,4 @@
-// Package watch notifies clients of changes. It is not meant for use outside doozer.
+// Package watch (internal to doozer) notifies clients of changes.
 //
 // # Life of an event
 //

@@ -1,6 +1,6 @@
-// Package webport serves the web port of a node. Its clients are browsers, probes and
-// Prometheus. It works on any listener and does not depend on the store. It queries the
-// node only through the functions in Config. It is not meant for use outside doozer.
+// Package webport (internal to doozer) serves the web port of a node. Its clients are
+// browsers, probes and Prometheus. It works on any listener and does not depend on the store.
+// It queries the node only through the functions in Config.
 //
 // Server has these paths:
 //

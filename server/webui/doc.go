@@ -1,7 +1,6 @@
-// Package webui provides the web UI that a node serves on its web port. docs/web.md
-// describes what it shows. The page consists of HTML, style sheets and ES modules. They
-// are embedded from files/ without a build step, and load nothing from other sites.
-// It is not meant for use outside doozer.
+// Package webui (internal to doozer) provides the web UI that a node serves on its web port.
+// docs/web.md describes what it shows. The page consists of HTML, style sheets and ES modules.
+// They are embedded from files/ without a build step, and load nothing from other sites.
 //
 // Handler serves these files, which contain no data. It joins the modules and the
 // style sheets, so that a browser needs one request for each (bundle.go). The page

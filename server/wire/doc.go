@@ -1,5 +1,5 @@
-// Package wire implements the messages of the client protocol. It converts requests to
-// the store's types, and results to responses. It is not meant for use outside doozer.
+// Package wire (internal to doozer) implements the messages of the client protocol. It
+// converts requests to the store's types, and results to responses.
 //
 // The most frequent messages are decoded and encoded by hand, without generated code.
 // Tests compare both.

@@ -1,4 +1,4 @@
-// Package canary checks that doozer's tests detect deliberate bugs.
+// Package canary (internal to doozer) checks that doozer's tests detect deliberate bugs.
 //
 // A canary is a patch in testdata that puts one bug into doozer. Go's -overlay flag
 // applies it, so the tree itself stays intact. The tests that the patch names must

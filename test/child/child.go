@@ -1,5 +1,5 @@
-// Package child runs functions of a test binary in child processes. Tests can kill
-// and suspend these processes. The package also starts a node for them.
+// Package child (internal to doozer) runs functions of a test binary in child processes. Tests
+// can kill and suspend these processes. The package also starts a node for them.
 //
 //	func TestMain(m *testing.M) { child.Main(m, map[string]func(){"worker": worker}) }
 package child

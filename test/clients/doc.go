@@ -1,6 +1,6 @@
-// Package clients tests clients in all languages against real doozerd processes. It
-// runs the code of the documentation, and one set of scenarios that every client must
-// pass:
+// Package clients (internal to doozer) tests clients in all languages against real doozerd
+// processes. It runs the code of the documentation, and one set of scenarios that every client
+// must pass:
 //
 //	export DOOZER_TEST_TIER=2
 //	go test ./test/clients -run TestScenarios                    all clients; see usualGroups

@@ -1,6 +1,6 @@
-// Package cluster tests the guarantees of clusters, most of them with real doozerd
-// processes. The harness, the faults and the checkers are in package drill and the
-// packages below it. Tests that need no process use doozertest, in the first tier.
+// Package cluster (internal to doozer) tests the guarantees of clusters, most of them with
+// real doozerd processes. The harness, the faults and the checkers are in package drill and
+// the packages below it. Tests that need no process use doozertest, in the first tier.
 //
 // TestDrills runs a selection of drills, with at least one of each kind. To run
 // drills for a longer time, on clusters of 3 and 5 nodes, use make campaign.

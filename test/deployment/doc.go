@@ -1,9 +1,9 @@
-// Package deployment tests the Debian package and the manual on hosts with a real
-// systemd. It builds the package with make dist, and types the commands of
-// docs/deployment.md and docs/redis.md as they are written. A client then increments a
-// counter in Redis while the hosts are rebooted, upgraded and shut down. The counter must
-// never go back, and the group must resume by itself. TestService runs the unit of
-// docs/locks.md and the health check of docs/services.md.
+// Package deployment (internal to doozer) tests the Debian package and the manual on hosts
+// with a real systemd. It builds the package with make dist, and types the commands of
+// docs/deployment.md and docs/redis.md as they are written. A client then increments a counter
+// in Redis while the hosts are rebooted, upgraded and shut down. The counter must never go
+// back, and the group must resume by itself. TestService runs the unit of docs/locks.md and
+// the health check of docs/services.md.
 //
 // The test needs root or sudo:
 //

@@ -1,5 +1,5 @@
-// Package failover tests Redis failover with real processes. It runs the same faults
-// with doozer and with Redis Sentinel. It has only tests.
+// Package failover (internal to doozer) tests Redis failover with real processes. It runs the
+// same faults with doozer and with Redis Sentinel. It has only tests.
 //
 //   - facts_*_test.go check the behavior of redis-server on which agents rely, one
 //     claim each, so that a version that behaves differently is noticed. They use the

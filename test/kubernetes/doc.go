@@ -1,5 +1,6 @@
-// Package kubernetes types the commands of docs/kubernetes.md in real Kubernetes. Its test belongs
-// to the long tier, and takes about 20 minutes. It needs Linux, 8 GB of memory, and root or sudo:
+// Package kubernetes (internal to doozer) types the commands of docs/kubernetes.md in real
+// Kubernetes. Its test belongs to the long tier, and takes about 20 minutes. It needs Linux, 8
+// GB of memory, and root or sudo:
 //
 //	.ci/setup long
 //	DOOZER_TEST_TIER=3 go test -v -timeout 1h ./test/kubernetes

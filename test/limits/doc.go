@@ -1,5 +1,5 @@
-// Package limits checks docs/sizing.md with real nodes whose memory is limited. Most of it belongs to
-// the long tier.
+// Package limits (internal to doozer) checks docs/sizing.md with real nodes whose memory is
+// limited. Most of it belongs to the long tier.
 //
 // TestMemory fills the store and the history of three nodes with 512 MiB, 1 GiB or 2 GiB. Then it
 // does what clients and operators ordinarily do, and prints the peak memory of each situation. No

@@ -1,6 +1,7 @@
-// Package lockcheck runs random Go and HTTP programs against three real nodes, in simulated time.
-// The programs share a mutex, a semaphore, a read-write lock or an election. They try, wait, give
-// up, die or are cut off. Nodes crash, freeze, lag, and have slow or hung disks.
+// Package lockcheck (internal to doozer) runs random Go and HTTP programs against three real
+// nodes, in simulated time. The programs share a mutex, a semaphore, a read-write lock or an
+// election. They try, wait, give up, die or are cut off. Nodes crash, freeze, lag, and have
+// slow or hung disks.
 //
 // A judge knows nothing of the waiter's rules, and checks the promises of docs/locks.md:
 //

@@ -1,4 +1,4 @@
-// Package matrix checks every promise against every fault.
+// Package matrix (internal to doozer) checks every promise against every fault.
 //
 // Features that work alone can break a promise when they meet. So the tests run all
 // promises at once, on real nodes in simulated time:

@@ -1,6 +1,6 @@
-// Package model checks the rules of client/session/SAFETY.md with the model checker spin. It
-// checks a model, locks.pml, and not the code. Only the times come from the code, for the
-// default TTL. Package test/lockcheck tests the code.
+// Package model (internal to doozer) checks the rules of client/session/SAFETY.md with the
+// model checker spin. It checks a model, locks.pml, and not the code. Only the times come from
+// the code, for the default TTL. Package test/lockcheck tests the code.
 //
 //	DOOZER_TEST_TIER=3 go test -v ./test/model
 //

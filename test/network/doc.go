@@ -1,4 +1,4 @@
-// Package network tests real nodes on a network that loses real packets.
+// Package network (internal to doozer) tests real nodes on a network that loses real packets.
 //
 // A proxy can delay or cut a connection, but it acknowledges every packet itself. So it can't
 // show what TCP does on a bad link, or a link that passes heartbeats but no data. Here each

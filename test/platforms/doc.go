@@ -1,5 +1,6 @@
-// Package platforms starts the builds that no other test runs: the programs for arm64, and
-// the container image. Its tests belong to the long tier, and need Linux on amd64.
+// Package platforms (internal to doozer) starts the builds that no other test runs: the
+// programs for arm64, and the container image. Its tests belong to the long tier, and need
+// Linux on amd64.
 //
 // For arm64, qemu stands in for the processor, whose weaker memory model it does not imitate.
 //

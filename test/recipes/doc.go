@@ -1,6 +1,6 @@
-// Package recipes runs the examples of docs/integrations.md, and the first one of
-// docs/web-team.md, with the real programs. A test reads files and commands from the page,
-// so the page can't be out of date. It only replaces addresses and directories (see
+// Package recipes (internal to doozer) runs the examples of docs/integrations.md, and the
+// first one of docs/web-team.md, with the real programs. A test reads files and commands from
+// the page, so the page can't be out of date. It only replaces addresses and directories (see
 // page_test.go).
 //
 // It also runs the programs of docs/etcd.md and examples/etcd, and the locks for PHP and Java of

@@ -1,5 +1,5 @@
-// Package release checks that the programs of this tree are compatible with
-// released ones.
+// Package release (internal to doozer) checks that the programs of this tree are compatible
+// with released ones.
 //
 // testdata has a directory for each release. Its README explains the
 // contents and how to record the next release. The tests of this package, and

@@ -1,8 +1,8 @@
-// Package sim runs whole clusters in one goroutine, initially of 1, 3 or 5 nodes.
-// Each node has a simulated network, disk and clock, and a seed decides every
-// fault. The product's own code runs: store, consensus, the log, checkpoints and
-// snapshots, the watch hub, the streams, the exactly-once table and the
-// controller. consensus.Stepper and server.Stepper run this code step by step.
+// Package sim (internal to doozer) runs whole clusters in one goroutine, initially of 1, 3 or
+// 5 nodes. Each node has a simulated network, disk and clock, and a seed decides every fault.
+// The product's own code runs: store, consensus, the log, checkpoints and snapshots, the watch
+// hub, the streams, the exactly-once table and the controller. consensus.Stepper and
+// server.Stepper run this code step by step.
 //
 // # Types
 //

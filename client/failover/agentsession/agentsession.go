@@ -1,4 +1,4 @@
-// Package agentsession recognizes the sessions of agents.
+// Package agentsession (internal to doozer) recognizes the sessions of agents.
 //
 // Whoever may write a group's files can name any session in them, and an agent's key may
 // allow it to delete that session. So only the session's own file says whose it is.

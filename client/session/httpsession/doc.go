@@ -1,7 +1,6 @@
-// Package httpsession keeps sessions for programs that use the HTTP API. With a session,
-// such a program can hold locks, lead elections and register services. It is not
-// meant for use outside doozer. Every node runs it, and PROTOCOL.md describes
-// the requests.
+// Package httpsession (internal to doozer) keeps sessions for programs that use the HTTP API.
+// With a session, such a program can hold locks, lead elections and register services. Every
+// node runs it, and PROTOCOL.md describes the requests.
 //
 // A Service is an ordinary client of the store. It writes the same files as the
 // packages lock, election and registry, so programs in all languages share their

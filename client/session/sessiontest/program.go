@@ -1,6 +1,5 @@
-// Package sessiontest opens sessions for tests of packages that use them. The tests
-// run in a testing/synctest bubble and use a fakestore.Store. It is not meant for use
-// outside doozer.
+// Package sessiontest (internal to doozer) opens sessions for tests of packages that use them.
+// The tests run in a testing/synctest bubble and use a fakestore.Store.
 package sessiontest
 
 import (

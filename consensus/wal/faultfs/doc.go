@@ -1,6 +1,5 @@
-// Package faultfs implements wal.FS in memory. It can inject faults and power cuts.
-// Tests and simulations use it as the disk of consensus/wal.
-// It is not meant for use outside doozer.
+// Package faultfs (internal to doozer) implements wal.FS in memory. It can inject faults and
+// power cuts. Tests and simulations use it as the disk of consensus/wal.
 //
 // MemFS distinguishes what programs see from what is on the disk. Sync and SyncDir
 // make changes durable. CrashClone returns the file system after a power cut: each

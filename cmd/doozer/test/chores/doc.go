@@ -1,6 +1,6 @@
-// Package chores does each routine of the manual as often as ten busy years would, and checks
-// that the last time is like the first. Package life lets time pass; this one finds what piles
-// up because people repeat it.
+// Package chores (internal to doozer) does each routine of the manual as often as ten busy
+// years would, and checks that the last time is like the first. Package life lets time pass;
+// this one finds what piles up because people repeat it.
 //
 //	make chores                                 all routines
 //	make chores ONLY='restore|key' PERCENT=10   some of them, with a tenth of the rounds

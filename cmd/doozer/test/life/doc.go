@@ -1,5 +1,5 @@
-// Package life runs one cluster for weeks, as a small company would, and asks what an
-// operator would ask at the end.
+// Package life (internal to doozer) runs one cluster for weeks, as a small company would, and
+// asks what an operator would ask at the end.
 //
 // Other tests hit a young cluster hard, one feature at a time. This one is gentle, has
 // everything at once, and lasts long enough for the second scrub and the thirtieth reboot.

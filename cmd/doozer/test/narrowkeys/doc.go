@@ -1,4 +1,5 @@
-// Package narrowkeys tests the promise that a key can harm only what its rule names.
+// Package narrowkeys (internal to doozer) tests the promise that a key can harm only what its
+// rule names.
 //
 // In TestNarrowKeys, keys with a few rights to the name "mine" send random requests to three nodes,
 // over gRPC, HTTP and the etcd port. They know every name, and write altered copies of all kinds of
