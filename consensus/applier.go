@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// jobKind says what an applyJob does.
+// jobKind is the kind of an applyJob.
 type jobKind int
 
 const (

@@ -2,7 +2,7 @@
 // faults. It implements "doozer firedrill".
 //
 // [Drills] returns the available drills, and [Conduct] runs them. For each drill it
-// starts a cluster of doozerd processes on loopback (package cluster), with a link
+// starts a cluster of doozerd processes on loopback (package testbed), with a link
 // (package proxy) on each directed connection between nodes, and between clients
 // and nodes. Then it runs load, injects faults, heals them, waits until the cluster
 // has recovered, and checks all recorded data (package check). The result is a

@@ -16,7 +16,7 @@ import (
 type appendOnly struct {
 	*env
 	disk stall.Worker
-	// seq is the result of baseSeq for as long as INFO has the values in seqOf.
+	// seq is the result of baseSeq while INFO has the values in seqOf.
 	seq   int64
 	seqOf [4]string
 }

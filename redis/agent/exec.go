@@ -294,7 +294,7 @@ func (a *Agent) checkMaster(ctx context.Context, v *failover.View) error {
 // signal, it checks that the Redis at heir still has the data, and that the store is
 // available for an election.
 //
-// A Redis with writes that the heir lacks is spared. It is then replaced like one that can't be
+// A Redis with writes that the heir lacks is spared. It is then replaced like a Redis that can't be
 // killed, and if it resumes, its agent saves them.
 func (a *Agent) kill(ctx context.Context, v *failover.View, heir string) error {
 	a.gate.close("Redis hangs")

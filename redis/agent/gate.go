@@ -110,7 +110,7 @@ func (k *gatekeeper) open(ctx context.Context, v *failover.View) error {
 	whileOpen, closed := context.WithCancel(ctx)
 	k.wg.Go(func() {
 		<-g.Ended()
-		k.log.Debug("the gate has ended", "cause", g.Err())
+		k.log.Debug("the gate is closed", "cause", g.Err())
 		closed()
 		k.wake()
 		k.rejectWrites(ctx)

@@ -23,7 +23,7 @@ type witness struct {
 	last atomic.Pointer[sighting]
 }
 
-// sighting is what a witness knows about the master of an epoch.
+// sighting describes the master of an epoch, as a witness sees it.
 type sighting struct {
 	epoch    int64
 	occupant policy.Occupant
@@ -72,7 +72,7 @@ func (w *witness) report(s sighting) {
 }
 
 // occupant judges the result of ask. A master that is slow, or refuses the agent's login, still
-// accepts the connection. Its replicas must go on, or they might never complete their handshake.
+// accepts the connection. Its replicas must keep trying, or they might never complete their handshake.
 func occupant(before policy.Occupant, isMaster bool, err error) policy.Occupant {
 	op, _ := errors.AsType[*net.OpError](err)
 	switch {

@@ -40,14 +40,14 @@ func (e *election) mayBid(n failover.NodeView) bool {
 }
 
 // contends reports whether the missing bid of a node could win. It can't if its agent has seen the
-// election, and says why its server takes no part.
+// election, and reports why its server takes no part.
 func (e *election) contends(n failover.NodeView) bool {
 	declines := n.Stat.Epoch == e.Epoch && n.Stat.Role != failover.RoleDown && n.Stat.Note != ""
 	eligible := n.Priority > 0 && n.Stat.Link != "sync"
 	return e.mayBid(n) && eligible && !declines
 }
 
-// hasLastWrite reports whether the candidate is healthy, and has all that the last master has sent.
+// hasLastWrite reports whether the candidate is healthy, and has every write of the last master.
 func (e *election) hasLastWrite() bool {
 	w, r := e.candidate(), &e.Register
 	switch {

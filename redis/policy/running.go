@@ -133,7 +133,7 @@ func (s *Situation) electByCommand(why string) (Action, bool) {
 	return a, true
 }
 
-// promoteAdvice says how to replace a master that can't hand over.
+// promoteAdvice describes how to replace a master that can't hand over.
 const promoteAdvice = "'doozer redis promote SERVER --accept-loss' continues without it"
 
 // handleDenied decides for the agent of a master whose Redis can't save data, and

@@ -36,7 +36,7 @@ func TestSimulation(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
 	t.Parallel()
 	// If a promotion is interrupted, the store never learns the server's new history, so that
-	// server saves a copy. A server without its agent can't bid, and neither can one that hangs.
+	// server saves a copy. A server without its agent can't bid, and neither can a hung one.
 	interrupted := []finding{needlessCopy}
 	crashes := []finding{needlessCopy, absentLost}
 	files := []finding{needlessCopy, absentLost, fileLost}

@@ -83,7 +83,7 @@ func (o *Own) Absent() string {
 // Occupant says who answers at the master's address.
 type Occupant int
 
-// Occupants of an address. A server that is only slow counts as the one that has last answered.
+// Occupants of an address. A slow answer leaves the occupant unchanged.
 const (
 	TheMaster Occupant = iota // the process in the register
 	Nobody                    // connections fail
@@ -100,7 +100,7 @@ type Situation struct {
 	Session string
 	Valid   bool
 	Own     Own
-	// Occupant is what the agent of a replica has last found at the master's address.
+	// Occupant is the last finding of a replica's agent at the master's address.
 	Occupant Occupant
 	// HasLeft reports that the agent has taken this process off that address, and has not sent it
 	// back. If it replicates from there again, an operator has chosen that.

@@ -15,7 +15,7 @@ const (
 	maxDownloads = maxRequests * 9 / 10
 	// maxWatches is the maximum number of concurrent watches and requests that may
 	// wait for a lock. One identity can use half of them. Further ones get OVERLOADED. With maxRequests, this leaves 200
-	// of the 10,000 connections of package web to probes, metrics and the page.
+	// of the 10,000 connections of package webport to probes, metrics and the page.
 	maxWatches = 8800
 	// maxValue is the maximum size of the body of a PUT, in bytes. It equals the
 	// largest value of any store. maxTxn is the maximum for a transaction, and
@@ -39,7 +39,7 @@ const (
 	// maxProgress is the longest interval that a client can request.
 	maxProgress = time.Hour
 	// A request fails if its body makes no progress for bodyStall, or its response for
-	// responseStall. Package web sets the first deadlines.
+	// responseStall. Package webport sets the first deadlines.
 	bodyStall     = 30 * time.Second
 	responseStall = 5 * time.Minute
 	// eventTimeout closes a watch whose client makes no progress in reading an event.

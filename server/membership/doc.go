@@ -51,7 +51,7 @@
 //
 // Each restore or recovery begins a new timeline of the cluster. Its random id is
 // the bootstrap id of the first node. Of two timelines at most one may serve,
-// because the other would lack acknowledged writes. Package history has the rules
+// because the other would lack acknowledged writes. Package timeline has the rules
 // that ensure this, and rivals applies them: the first node of a timeline asks the
 // nodes of other timelines before it serves, every node of a restored cluster keeps
 // asking them, and a node that meets a newer timeline exits for good.

@@ -18,7 +18,7 @@ import (
 )
 
 // rivals are the nodes of other timelines of this node's cluster. It applies the rules
-// of package history: before the first node of a new timeline serves, it asks the
+// of package timeline: before the first node of a new timeline serves, it asks the
 // former nodes, and a node that meets a newer timeline exits for good.
 type rivals struct {
 	*Member

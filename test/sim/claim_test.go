@@ -11,7 +11,7 @@ import (
 )
 
 // claim is the attempt of a first node to serve a restored timeline. It does the I/O
-// of membership.Member.Claim. Package history makes the decisions.
+// of membership.Member.Claim. Package timeline makes the decisions.
 type claim struct {
 	n       *node
 	started int64

@@ -51,7 +51,7 @@
 // it from the disks of its nodes. They do so on several machines at the same time,
 // with wrong clocks, while old nodes run, and during partitions. They stop and
 // start the nodes of all timelines at any time, also while a first node claims the
-// cluster. New nodes join the restored clusters. Package history decides which node
+// cluster. New nodes join the restored clusters. Package timeline decides which node
 // may serve.
 //
 // In a third of the seeds the cluster is secured: commands carry the access rules

@@ -89,7 +89,7 @@ func (c doCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	return c.CodecV2.Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, v)
 }
 
-// LimitTxn tells later verbs that the node accepts transactions of only that many bytes. A few
+// LimitTxn makes later verbs believe that the node accepts transactions of only that many bytes. A few
 // files then need batches.
 func (n *Node) LimitTxn(bytes int64) {
 	n.Intercept(func(m any) {

@@ -119,7 +119,7 @@ func unless(ok bool, problem string) string {
 }
 
 var (
-	nodeTask    = regexp.MustCompile(`session/web\.\(?\*?(call|guard|lastListing|monitor|silence)\b`)
+	nodeTask    = regexp.MustCompile(`session/httpsession\.\(?\*?(call|guard|lastListing|monitor|silence)\b`)
 	watchGauges = regexp.MustCompile(`(?m)^doozer_(watchers|etcd_watches) .*`)
 )
 
