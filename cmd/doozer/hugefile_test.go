@@ -16,7 +16,7 @@ func TestHugeFile(t *testing.T) {
 		s := scene{t, n}
 		dir := t.TempDir()
 		file := filepath.Join(dir, "huge")
-		s.must(os.WriteFile(file, nil, 0o600))
+		s.must(os.WriteFile(file, []byte("text"), 0o600)) // zeros at the start would look like UTF-16
 		s.must(os.Truncate(file, 64<<20))
 		for line, want := range map[string]string{
 			"access apply DIR":               "more than 8 MiB",

@@ -57,7 +57,7 @@ def _read(path: Path) -> bytes:
 
 
 def _decode_text(path: Path, data: bytes) -> str:
-    """Decode what an editor on Windows may have saved, as internal/format/usertext does."""
+    """Decode what an editor on Windows may have saved, as package usertext does."""
     if data[:2] in (b"\xff\xfe", b"\xfe\xff"):
         encoding = "utf-16"
     elif 0 in data[:2]:
