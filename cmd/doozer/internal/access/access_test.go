@@ -150,8 +150,7 @@ func TestRealSharing(t *testing.T) {
 		{"page", clitest.Step{
 			Line:   "get /secret/a",
 			Status: 2,
-			Stderr: `.*denied: page may not read it; it may: read /\*\*, ` +
-				`except /secret/\*\* /\*\*/password /\*\*/password/\*\* /\*\*/password= /\*\*/password=/\*\* and 2 more\n`,
+			Stderr: `.*denied: page may not read it; it may: read /\*\*, except /secret/\*\* /\*\*/password\n`,
 		}},
 		{"page", clitest.Step{Line: "find /secret/*", Status: 2, Stderr: `.*denied.*`}},
 		{"page", clitest.Step{Line: "backup " + filepath.Join(dir, "page.backup"), Stdout: `.*page.backup: rev .*\n`}},
