@@ -59,7 +59,7 @@ func DecodeLines(b []byte) ([]byte, error) {
 
 // NewReader returns a reader that converts r to UTF-8 without a byte-order mark.
 func NewReader(r io.Reader) (io.Reader, error) {
-	in := bufio.NewReader(transform.NewReader(r, unicode.BOMOverride(transform.Nop)))
+	in := bufio.NewReader(r)
 	head, err := in.Peek(2)
 	if err != nil && err != io.EOF {
 		return nil, err
@@ -67,7 +67,22 @@ func NewReader(r io.Reader) (io.Reader, error) {
 	if bytes.IndexByte(head, 0) >= 0 {
 		return nil, errors.New("the input has zero bytes, like UTF-16 without a byte-order mark, or UTF-32: save it as UTF-8")
 	}
-	return in, nil
+	decoder := unicode.BOMOverride(transform.Nop)
+	if mark := string(head); mark == "\xff\xfe" || mark == "\xfe\xff" {
+		decoder = transform.Chain(decoder, intact{})
+	}
+	return transform.NewReader(in, decoder), nil
+}
+
+// intact fails at the character with which x/text replaces damaged UTF-16, and at the zero with
+// which the text begins if the mark was that of UTF-32.
+type intact struct{ transform.NopResetter }
+
+func (intact) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	if bytes.ContainsAny(src, "\ufffd\x00") {
+		return 0, 0, errors.New("the input is truncated or invalid UTF-16, or UTF-32: save it as UTF-8")
+	}
+	return transform.Nop.Transform(dst, src, atEOF)
 }
 
 // Replaced reports whether text has more replacement characters than the JSON from which

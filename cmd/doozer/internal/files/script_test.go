@@ -188,6 +188,8 @@ func TestSavedScripts(t *testing.T) {
 		clitest.Saved(clean, binary.LittleEndian, false): "UTF-16 without a byte-order mark",
 		clitest.Saved(clean, binary.BigEndian, false):    "UTF-16 without a byte-order mark",
 		"\xff\xfe\x00\x00s\x00\x00\x00":                  "UTF-32",
+		"\xff\xfes":                                      "truncated",
+		"\xff\xfes\x00\x00\xd8":                          "invalid",
 		"\x00\x00\xfe\xff\x00\x00\x00s":                  "UTF-32",
 	} {
 		if _, err := cli.ReadText(strings.NewReader(input)); err == nil || !strings.Contains(err.Error(), want) {
