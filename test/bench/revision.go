@@ -47,7 +47,8 @@ func buildDoozer(src, dir string, flags ...string) error {
 // buildRevision builds doozer and doozerd of a revision in dir. It also builds this
 // program inside that revision's tree: the result measures in today's way, with that
 // revision's client. So this program may use only the API that those revisions have,
-// except for the packages that inject faults, which it takes along.
+// except for the packages that inject faults, which it takes along. It also takes along
+// the helpers that a revision has under other paths.
 func buildRevision(rev, dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, "bench")); err == nil {
 		return nil // it is built last
@@ -57,7 +58,13 @@ func buildRevision(rev, dir string) error {
 		return err
 	}
 	bench := filepath.Join(src, "test", "bench")
-	for _, pkg := range []string{"test/bench", "drill/proxy", "drill/strace"} {
+	along := []string{"test/bench", "drill/proxy", "drill/strace"}
+	for _, pkg := range []string{"drill/testbed", "client/readiness", "internal/format", "internal/sys"} {
+		if _, err := os.Stat(filepath.Join(src, pkg)); err != nil {
+			along = append(along, pkg)
+		}
+	}
+	for _, pkg := range along {
 		from := os.DirFS(filepath.Join("../..", pkg))
 		to := filepath.Join(src, pkg)
 		if err := errors.Join(os.RemoveAll(to), os.CopyFS(to, from)); err != nil {
