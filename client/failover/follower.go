@@ -53,7 +53,7 @@ func Follow(ctx context.Context, st session.Store, group string) (*Follower, err
 	return FollowWith(ctx, st, group, slog.New(slog.DiscardHandler))
 }
 
-// FollowWith is like Follow, and logs each restart of the group's watch.
+// FollowWith is like Follow, and logs the errors that end the group's watch.
 func FollowWith(ctx context.Context, st session.Store, group string, log *slog.Logger) (*Follower, error) {
 	paths, err := PathsOf(group)
 	if err != nil {
@@ -121,7 +121,7 @@ func (f *Follower) Catch(ctx context.Context, rev int64) error {
 
 // update replaces the files with those of v. They were read after the time asked, or
 // result from the changes since such a read.
-func (f *Follower) update(v recipe.View, asked time.Time) {
+func (f *Follower) update(v client.View, asked time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if asked.After(f.confirmed) {
@@ -132,18 +132,18 @@ func (f *Follower) update(v recipe.View, asked time.Time) {
 	f.rebuild()
 }
 
-// watch keeps the view up to date until Close. It starts over after any error.
+// watch keeps the view up to date until Close. It starts over after any error, because
+// access that was denied may be granted again.
 func (f *Follower) watch() {
 	for f.ctx.Err() == nil {
 		asked := time.Now()
-		err := recipe.Follow(f.ctx, f.st, f.paths.Glob(), func(v recipe.View) bool {
-			f.update(v, asked)
-			return true
-		})
-		if f.ctx.Err() != nil {
-			return
+		for v, err := range client.Views(f.ctx, f.st, f.paths.Glob()) {
+			if err == nil {
+				f.update(v, asked)
+			} else if f.ctx.Err() == nil {
+				f.log.Warn("the watch of the group failed; starting it again", "err", err)
+			}
 		}
-		f.log.Warn("the watch of the group failed; starting it again", "err", err)
 		_ = sleep.For(f.ctx, freshInterval(f.View().Conf.TTL()))
 	}
 }

@@ -1,6 +1,5 @@
 // Package recipe has what the recipes share, such as locks, elections and queues: a
-// retry while the store is unavailable, a copy of files that a watch keeps up to date,
-// and the schedule of sweeps.
+// retry while the store is unavailable, and the schedule of sweeps.
 package recipe
 
 import (
@@ -23,11 +22,8 @@ const (
 	maxSweepers = 10_000
 )
 
-// Store is the part of session.Store that this package uses.
-type Store = client.Source
-
 // List returns the files that match glob, in order of their paths.
-func List(ctx context.Context, st Store, glob string, opts ...client.ReadOption) (files []client.File, err error) {
+func List(ctx context.Context, st client.Source, glob string, opts ...client.ReadOption) (files []client.File, err error) {
 	for f, err := range st.Walk(ctx, glob, opts...) {
 		if err != nil {
 			return nil, err
@@ -79,51 +75,21 @@ func Retry(ctx context.Context, fn func() error) error {
 	}
 }
 
-// View is the state of some files at a rev.
-type View = client.View
-
 // Read returns the current view of the files that match glob. Its rev is at least that
 // of every write acknowledged before the call.
-func Read(ctx context.Context, st Store, glob string) (View, error) {
+func Read(ctx context.Context, st client.Source, glob string) (client.View, error) {
 	rev, err := st.Rev(ctx)
 	if err != nil {
-		return View{}, err
+		return client.View{}, err
 	}
-	v := View{Rev: rev, Files: make(map[string]client.File)}
+	v := client.View{Rev: rev, Files: make(map[string]client.File)}
 	for f, err := range st.Walk(ctx, glob, client.AtRev(rev)) {
 		if err != nil {
-			return View{}, err
+			return client.View{}, err
 		}
 		v.Files[f.Path] = f
 	}
 	return v, nil
-}
-
-// Follow calls use with the result of Read, and again after each rev that changes the
-// view. The view is valid until use returns. Follow returns nil when use returns false.
-//
-// If the history lacks the next change, or the store was restored, Follow fails with
-// client.ErrTooLate. Call it again to start over, for example with Retry.
-func Follow(ctx context.Context, st Store, glob string, use func(View) bool) error {
-	v, err := Read(ctx, st, glob)
-	if err != nil || !use(v) {
-		return err
-	}
-	for ev, err := range st.Watch(ctx, glob, client.From(v.Rev+1)) {
-		if err != nil {
-			return err
-		}
-		v.Rev = ev.Rev
-		if ev.Del {
-			delete(v.Files, ev.Path)
-		} else {
-			v.Files[ev.Path] = ev.File
-		}
-		if !ev.More && !use(v) {
-			return nil
-		}
-	}
-	return ctx.Err()
 }
 
 // Sweep calls sweep periodically until ctx is done. Many programs may do so, and
