@@ -172,7 +172,7 @@ func cli(t *testing.T, addr, stdin string, args ...string) string {
 func TestRedisCLI(t *testing.T) {
 	src := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
 	addr := serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}})
-	secret := serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, Password: "secret"})
+	secret := serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, Auth: secretAuth})
 	words := func(line string) []string { return strings.Fields(line) }
 	for _, tt := range []struct {
 		addr, args, stdin, want string

@@ -45,7 +45,7 @@ func FuzzConnection(f *testing.F) {
 		src.Change(func(v *failover.View) { v.Fresh = !stale })
 		cfg := Config{Groups: []Group{{Source: src, Self: "n1"}}, Hold: -1}
 		if password {
-			cfg.Password = "secret"
+			cfg.Auth = secretAuth
 		}
 		s, err := New(cfg)
 		if err != nil {

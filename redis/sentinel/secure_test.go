@@ -22,6 +22,8 @@ type auth func() (user, password string)
 
 func (a auth) Credentials() (user, password string) { return a() }
 
+var secretAuth = auth(func() (user, password string) { return "", "secret" })
+
 // realSentinel starts Redis Sentinel with additional lines of configuration.
 func realSentinel(t *testing.T, lines ...string) (addr string) {
 	need.Program(t, "redis-server")

@@ -19,11 +19,8 @@ import (
 type Config struct {
 	// Groups are the groups for which the server answers.
 	Groups []Group
-	// Password is the password that clients must give. If it is empty, none is
-	// needed.
-	Password string
-	// Auth returns the user and password in place of Password. It is called at each
-	// AUTH, so the credentials can change while the server runs.
+	// Auth returns the user and password that clients must give. It is called at each AUTH, so
+	// they can change while the server runs. If Auth is nil, none are needed.
 	Auth Auth
 	// Verifier decides on other passwords of the same user. If it is nil, they are refused.
 	Verifier Verifier
@@ -215,7 +212,6 @@ func (s *Server) accept(nc net.Conn) {
 // credentials returns the user and password that clients must give. An empty
 // password means that none is needed.
 func (s *Server) credentials() (user, password string) {
-	user, password = "", s.cfg.Password
 	if s.cfg.Auth != nil {
 		user, password = s.cfg.Auth.Credentials()
 	}

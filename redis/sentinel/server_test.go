@@ -200,7 +200,7 @@ func TestHello(t *testing.T) {
 
 // TestPassword checks that a client without the password gets nothing but errors.
 func TestPassword(t *testing.T) {
-	addr := serve(t, Config{Groups: []Group{{Source: viewtest.New("10.0.0.1:6379"), Self: "n1"}}, Password: "secret"})
+	addr := serve(t, Config{Groups: []Group{{Source: viewtest.New("10.0.0.1:6379"), Self: "n1"}}, Auth: secretAuth})
 	const noauth, wrong = "-NOAUTH~Authentication~required.", "-WRONGPASS~invalid~username-password~pair~or~user~is~disabled."
 	w := dial(t, addr)
 	for _, line := range []string{"PING", "SENTINEL masters", "SUBSCRIBE x", "INFO", "CLIENT ID", "nonsense"} {
