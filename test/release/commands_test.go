@@ -124,7 +124,7 @@ func recordCommands(t *testing.T, dir string, c *testbed.Cluster, old programs) 
 var upgradeSteps = strings.NewReplacer("if /new/b rev 999999", "if /new/b exists")
 
 // changedByRaise lists the commands that show the raise of a build's data to level 4: files gain
-// versions and new hashes, and a name's history begins no earlier than that of the root.
+// versions and new hashes, and a name's history begins no earlier than the root's.
 var changedByRaise = map[string][]string{
 	"88b5b89":  {"doozer stat /motd", "doozer stat /app -o json"},
 	"1334048":  {"doozer stat /motd", "doozer stat /app -o json"},

@@ -123,7 +123,7 @@ func source(t *testing.T, release string) string {
 	return dir
 }
 
-// previousRelease is the newest one in testdata, and the only one that tests compile.
+// previousRelease is the newest release in testdata. Tests compile no other release.
 const previousRelease = "c3d49040"
 
 // buildCurrent builds the programs of this tree.
