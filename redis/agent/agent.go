@@ -168,7 +168,7 @@ func newAgent(e *env, id *identity, s *session.Session) *Agent {
 	a := &Agent{
 		env: e, id: id, s: s,
 		probe:   newProbe(e.redis.target, func() failover.Conf { return e.f.View().Conf }, e.wake, e.log),
-		witness: &witness{env: e},
+		witness: &witness{env: e, lookUp: net.DefaultResolver.LookupHost},
 		tracker: &tracker{s: s, onChange: e.wake},
 		stats:   newStats(e), hook: newHook(e), state: newState(e), floor: openFloor(e),
 		challenges: challenges{env: e, stop: make(map[string]context.CancelFunc)},
@@ -176,13 +176,14 @@ func newAgent(e *env, id *identity, s *session.Session) *Agent {
 	}
 	a.promises = promise.New(promise.Config{
 		Store: e.cfg.Store, Follower: e.f, Group: e.cfg.Group, Name: e.cfg.Name, Instance: e.instance,
-		SentinelTLS: e.cfg.SentinelTLS, Logger: e.log, SessionLeft: a.tracker.left,
+		SentinelTLS: e.cfg.SentinelTLS, Logger: e.log, Session: a.tracker.left,
 		TTL: s.TTL(), Floor: a.floor.raise, IsMaster: func() bool { return a.stats.get().Role == failover.RoleMaster },
 		FloorError: a.floor.unrecorded,
 	})
 	a.gate = &gatekeeper{env: e, state: a.state, valid: func(session string, epoch int64) bool {
 		return (a.tracker.isValid(session) || a.promises.Protects(epoch)) && !a.probe.lost()
 	}}
+	a.gate.pauser = &pauser{env: e, slow: a.probe.slow, promises: a.promises}
 	a.floor.progress = a.gate.progress
 	a.probe.onExit = e.redis.disconnect
 	a.setup = setup{env: e, state: a.state, fence: fenceCheck{env: e, state: a.state}, rights: rightsCheck{env: e}, login: loginCheck{env: e}}

@@ -21,7 +21,7 @@ func (a *Agent) do(ctx context.Context, v *failover.View, act policy.Action) err
 	own := &a.state.own
 	if r.State == failover.Promoting && r.Node == a.cfg.Name && a.promoted != v.Epoch {
 		a.promoted = v.Epoch
-		if own.Restarted || r.AcceptedLoss || own.ReplID != r.ReplID {
+		if own.Source.Restarted() || r.AcceptedLoss || own.ReplID != r.ReplID {
 			a.fenceAbsent(ctx, v)
 		}
 	}
@@ -154,19 +154,21 @@ func (a *Agent) bid(ctx context.Context, v *failover.View) error {
 		b.Unsound = true
 		b.Priority = 0
 	}
-	if b.Restarted && !b.Live && !b.Log && b.Keys > 0 {
+	if b.Source == failover.SourceRDB && !b.Live && b.Keys > 0 {
 		save, err := a.redis.get(ctx, "save")
 		if err != nil {
 			return err
 		}
-		b.Leftover = save == ""
+		if save == "" {
+			b.Source = failover.SourceNone
+		}
 	}
 	_, err := a.commit(ctx, client.Txn{
 		If: []client.Cond{client.Unchanged(a.paths.Register(), v.Epoch), client.Exists(session.PathOf(id))},
 		Do: []client.Op{client.SetOp(a.paths.Bid(v.Epoch, a.cfg.Name), b.Encode()), a.floor.op(v)},
 	})
 	if err == nil {
-		a.log.Info("bid", "epoch", v.Epoch, "replid", b.ReplID, "offset", b.Offset, "keys", b.Keys, "aof", b.Log, "aof_outdated", b.Old)
+		a.log.Info("bid", "epoch", v.Epoch, "replid", b.ReplID, "offset", b.Offset, "keys", b.Keys, "aof", a.state.own.Log, "aof_outdated", b.Source.Outdated())
 	}
 	return err
 }
@@ -215,7 +217,7 @@ func (a *Agent) fenceAbsent(ctx context.Context, v *failover.View) {
 				return
 			case in["role"] == "master":
 				err = s.shutOff(ctx)
-			case in.own().Source == a.cfg.Announce && a.state.own.Restarted:
+			case in.own().Follows == a.cfg.Announce && a.state.own.Source.Restarted():
 				err = s.fence(ctx)
 			}
 			if err != nil {
@@ -277,16 +279,22 @@ func (a *Agent) follow(ctx context.Context, addr string) error {
 // checkMaster returns an error unless the master in the register is running with its
 // history. The view may be outdated: the master may be lost, or have restarted with
 // less data.
+//
+// An old master that can't follow yet disconnects its clients. They would otherwise stay, and get
+// errors, because the other agents may be unable to reach it too.
 func (a *Agent) checkMaster(ctx context.Context, v *failover.View) error {
 	r := &v.Register
 	in, err := a.redis.infoAt(ctx, r.Addr, "replication")
 	if err == nil && (in["role"] != "master" || in["master_replid"] != r.ReplID) {
 		err = errors.New("it is not the master in the register")
 	}
-	if err != nil {
-		return fmt.Errorf("follow %s: %w", r.Addr, err)
+	if err == nil {
+		return nil
 	}
-	return nil
+	if a.state.own.Master {
+		_ = a.redis.killClients(ctx) // the next attempt repeats it
+	}
+	return fmt.Errorf("follow %s: %w", r.Addr, err)
 }
 
 // kill kills a Redis that hangs. If the process resumed instead, it would first

@@ -18,7 +18,8 @@ type gatekeeper struct {
 	state *state
 	// valid reports whether Redis may accept writes in an epoch whose register has
 	// the given session. The gate calls it from its own goroutine.
-	valid func(session string, epoch int64) bool
+	valid  func(session string, epoch int64) bool
+	pauser *pauser // runs while a gate is open
 
 	gate  *replica.Gate // nil if there is no gate
 	last  *replica.Gate // the last gate that was opened, or nil
@@ -120,6 +121,7 @@ func (k *gatekeeper) open(ctx context.Context, v *failover.View) error {
 	err := k.require(ctx, n)
 	grace := &grace{env: k.env, conf: func() failover.Conf { return k.f.View().Conf }, valid: valid}
 	k.wg.Go(func() { grace.run(whileOpen) })
+	k.wg.Go(func() { k.pauser.run(whileOpen) })
 	return err
 }
 
@@ -167,8 +169,7 @@ func (k *gatekeeper) attach(ctx context.Context, v *failover.View, n int) (*repl
 // firstSize returns the number of connections of a new gate. It leaves replicas without a
 // port to check, since they may be the connections of another gate.
 func (k *gatekeeper) firstSize(v *failover.View) int {
-	replicas, _ := k.state.info.replicas()
-	return policy.GateSize(v, replicas)
+	return policy.GateSize(v, k.state.info.replicas().addrs)
 }
 
 // check fits an open gate to the replicas in the state, which must be new. It also restores
@@ -179,8 +180,9 @@ func (k *gatekeeper) check(ctx context.Context, v *failover.View) error {
 	if !k.isOpen() {
 		return nil
 	}
-	replicas, portless := k.state.info.replicas()
-	for range portless - k.gate.Size() {
+	seen := k.state.info.replicas()
+	replicas := seen.addrs
+	for range seen.portless - k.gate.Size() {
 		replicas = append(replicas, policy.UnknownHost+":0")
 	}
 	k.outside = policy.Outside(v, replicas)

@@ -100,8 +100,8 @@ func TestOutsideReplicas(t *testing.T) {
 func TestCopyIsNoReplica(t *testing.T) {
 	in := parseInfo("slave0:ip=::1,port=7,state=online,offset=9,lag=0\r\nslave1:ip=h,port=0,state=online,offset=0,lag=0\r\n" +
 		"slave2:ip=h,port=0,state=send_bulk,offset=0,lag=0\r\nslave_priority:100\r\n")
-	if addrs, portless := in.replicas(); !slices.Equal(addrs, []string{"[::1]:7"}) || portless != 1 {
-		t.Errorf("replicas() = %q, %d; want [::1]:7 and 1", addrs, portless)
+	if r := in.replicas(); !slices.Equal(r.addrs, []string{"[::1]:7"}) || r.portless != 1 || !slices.Equal(r.recent, r.addrs) {
+		t.Errorf("replicas() = %+v; want [::1]:7, which is recent, and 1 without a port", r)
 	}
 }
 

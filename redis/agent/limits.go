@@ -57,10 +57,16 @@ const (
 	// slowFor is the time for which Redis still counts as slow afterwards. The other
 	// agents need it to withdraw their reports that the master does not answer.
 	slowFor = 3 * time.Second
-	// unreachableAfter is the least time for which the master must be silent before another
-	// agent reports that. With the default max_lag_s, the floor has not yet passed the
-	// replicas by then, so one of them can take over.
-	unreachableAfter = 3 * time.Second
+	// doomedEvery is the interval at which a master checks whether its writes are doomed.
+	// doomedPause is the length of one pause of such writes. It outlasts a late check.
+	doomedEvery = 200 * time.Millisecond
+	doomedPause = 600 * time.Millisecond
+	// ackLagS is the highest lag of a replica that works. It acknowledges once a second, and
+	// Redis counts whole seconds.
+	ackLagS = 1
+	// storeSilence is the time after which a master without replicas gives up on the store.
+	// With the second or two in which it notices the replicas, it loses less than 3 s of writes.
+	storeSilence = 2 * doomedEvery
 	// witnessLimit bounds one request to another node's Redis, with the time to connect.
 	witnessLimit = 1500 * time.Millisecond
 	// graceRound is the duration of one round of a grace, and graceRounds the number of

@@ -50,7 +50,7 @@ func (a *Agent) loop(stopped context.Context) error {
 		a.gate.prepareForSwitch(ctx, &v)
 		s := a.situation(v)
 		act := a.decide(&s)
-		a.publish(a.statusNote(&s, &act))
+		a.publish(a.statusNote(&s, &act), act.Kind == policy.Save)
 		if act.Kind == policy.Idle {
 			if act.Why != "" && act.Why != idle {
 				a.log.Info("waiting", "why", act.Why)
@@ -80,13 +80,12 @@ func (a *Agent) loop(stopped context.Context) error {
 }
 
 // decide returns the next action. It adds what policy.Decide can't know: that a record is
-// late, and better reasons.
+// late, and a better reason.
 func (a *Agent) decide(s *policy.Situation) policy.Action {
 	act := policy.Decide(*s)
 	if act.Kind == policy.OpenGate && a.state.positions.Correcting() {
 		return policy.Action{Kind: policy.Idle, After: recordPoll, Why: "waiting for the disk of the agent's --dir"}
 	}
-	a.killer.explain(&a.state.own, &act)
 	if id, _ := a.tracker.current(); act.Kind == policy.Idle && s.Session == "" && id != "" {
 		act.Why = s.Own.Absent()
 	}
@@ -114,6 +113,8 @@ func (a *Agent) statusNote(s *policy.Situation, act *policy.Action) string {
 	switch {
 	case a.state.problem != "":
 		return a.state.problem
+	case s.Own.GateOpen && a.gate.pauser.pausing.Load():
+		return pauseNote
 	case a.state.cannotLoad(&s.View, &a.registration.node) != "":
 		return a.state.cannotLoad(&s.View, &a.registration.node)
 	case act.Kind == policy.Save && a.rescue.copies.why != "":
@@ -122,10 +123,12 @@ func (a *Agent) statusNote(s *policy.Situation, act *policy.Action) string {
 		return string(act.Kind) + ": " + a.failures.last
 	case act.Kind == policy.Save:
 		return "it is saving data that the master may lack; if that never ends, check the disk and the log of Redis"
-	case r.State == failover.Electing && act.Kind == policy.Idle && a.killer.absent(&a.state.own) != "":
-		return a.killer.absent(&a.state.own)
+	case r.State == failover.Electing && act.Kind == policy.Idle && a.state.own.Absent() != "":
+		return a.state.own.Absent()
 	case s.Own.Denied != "" && !s.Own.Master:
 		return "Redis would reject writes: " + s.Own.Denied
+	case follows && s.Own.Up && s.Occupant != policy.TheMaster && !a.state.info.follows(r):
+		return a.witness.saw(s.View.Epoch).why // it has no link whose LinkWhy could tell
 	case act.Kind != policy.Idle || follows && s.Own.Up && !s.Own.Loading:
 		return ""
 	}
@@ -169,9 +172,9 @@ func (a *Agent) situation(v failover.View) policy.Situation {
 	id, valid := a.tracker.current()
 	now := time.Now()
 	s := policy.Situation{
-		View: v, Name: a.cfg.Name, Session: id, Own: a.state.own, SinceAuto: time.Duration(1<<62 - 1), Now: now.UnixMilli(),
+		View: v, Name: a.cfg.Name, Session: id, Own: a.state.own, SinceAuto: sinceAuto(&v, now), Now: now.UnixMilli(),
 		// The promises of all other agents are as good as a valid session.
-		Valid: valid || a.promises.Protects(v.Epoch),
+		Valid: valid || a.promises.Protects(v.Epoch), ValidFor: a.tracker.validFor(),
 		Saved: a.rescue.done(v.Epoch), Leaving: a.departure.wants(), Hold: !a.promises.MayReplace(&v),
 	}
 	if a.registration.node.Session != id {
@@ -184,12 +187,6 @@ func (a *Agent) situation(v failover.View) policy.Situation {
 	s.SwitchFailed, s.SwitchError = a.handover.failure(v.Epoch, now)
 	s.OldAsked = a.old.asked == v.Epoch
 	s.OldShut = a.old.shut.Load() == v.Epoch
-	for _, h := range slices.Backward(v.History) {
-		if h.Auto {
-			s.SinceAuto = max(0, now.Sub(time.UnixMilli(h.Ended)))
-			break
-		}
-	}
 	s.Own.GateOpen = a.gate.isOpen()
 	s.Own.Slow = a.probe.slow()
 	s.Own.Denied = a.denied()
@@ -201,6 +198,16 @@ func (a *Agent) situation(v failover.View) policy.Situation {
 		s.Own.Problem = cmp.Or(s.Own.Problem, a.setup.login.note)
 	}
 	return s
+}
+
+// sinceAuto returns policy.Situation.SinceAuto.
+func sinceAuto(v *failover.View, now time.Time) time.Duration {
+	for _, h := range slices.Backward(v.History) {
+		if h.Auto {
+			return max(0, now.Sub(time.UnixMilli(h.Ended)))
+		}
+	}
+	return 1<<62 - 1
 }
 
 // denied returns policy.Own.Denied.
@@ -220,6 +227,7 @@ func (a *Agent) observe(ctx context.Context, v *failover.View) {
 			o.Killable = o.NoKill == ""
 			o.Spared = a.killer.off
 		}
+		o.Killed = o.Dead && a.killer.killed(&p)
 		a.state.lose(o)
 		return
 	}

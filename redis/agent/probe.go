@@ -15,7 +15,6 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 	"github.com/doozer-store/doozer/internal/sys/stall"
 	"github.com/doozer-store/doozer/internal/sys/wait"
-	"github.com/doozer-store/doozer/redis/policy"
 	"github.com/doozer-store/doozer/redis/process"
 	"github.com/doozer-store/doozer/redis/replica"
 )
@@ -433,31 +432,5 @@ func (k *killer) kill(ctx context.Context, p *probeState) error {
 	return nil
 }
 
-// killedWhy is the reason for a failover after the agent killed its Redis.
-const killedWhy = "Redis did not respond, so its agent killed it"
-
-// killed reports whether the Redis in o exited because this agent killed it.
-func (k *killer) killed(o *policy.Own) bool {
-	return o.Dead && k.ended != "" && k.ended == o.RunID
-}
-
-// absent explains why Redis can't take part. It returns "" if it can.
-func (k *killer) absent(o *policy.Own) string {
-	if k.killed(o) {
-		return killedWhy
-	}
-	return o.Absent()
-}
-
-// explain corrects the reason of an action if this agent killed its Redis.
-// policy.Decide knows only that the process has exited.
-func (k *killer) explain(o *policy.Own, act *policy.Action) {
-	switch {
-	case !k.killed(o):
-	case act.Kind == policy.Idle && act.Why == o.Absent():
-		act.Why = killedWhy
-	case act.Kind == policy.WriteRegister && act.Down && act.Next.Auto:
-		act.Why = killedWhy
-		act.Next.Why = killedWhy
-	}
-}
+// killed reports whether this agent has killed the process.
+func (k *killer) killed(p *probeState) bool { return k.ended != "" && k.ended == p.runID }

@@ -51,6 +51,8 @@ func TestSilentAfterScriptKill(t *testing.T) {
 	}
 }
 
+const killedWhy = "Redis did not respond, so its agent killed it"
+
 // TestStatusNote checks that a node whose Redis is down reports that, not how the
 // election is going.
 func TestStatusNote(t *testing.T) {
@@ -63,10 +65,10 @@ func TestStatusNote(t *testing.T) {
 	}{
 		{policy.Own{Up: true}, "no bids"},
 		{policy.Own{Up: true, Loading: true}, "Redis is loading its data"},
-		{policy.Own{Dead: true, RunID: "1"}, "the Redis process has exited"},
-		{policy.Own{Dead: true, RunID: "2"}, killedWhy},
+		{policy.Own{Dead: true}, "the Redis process has exited"},
+		{policy.Own{Dead: true, Killed: true}, killedWhy},
 	} {
-		a := &Agent{state: &state{own: tt.own}, killer: killer{ended: "2"}}
+		a := &Agent{state: &state{own: tt.own}}
 		if got := a.statusNote(s, act); got != tt.want {
 			t.Errorf("%+v: %q, want %q", tt.own, got, tt.want)
 		}
@@ -97,7 +99,7 @@ func TestKillOnce(t *testing.T) {
 	if why := k.obstacle(&p); !strings.HasPrefix(why, "process 0: ") {
 		t.Errorf("after an attempt: %q", why)
 	}
-	if k.killed(&policy.Own{Dead: true, RunID: "1"}) {
+	if k.killed(&p) {
 		t.Error("a process that got no signal counts as killed")
 	}
 	p.runID = "2"

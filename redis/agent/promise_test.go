@@ -109,7 +109,7 @@ func TestFailsafeFailover(t *testing.T) {
 	})
 	g.await("there is a warning", func(v failover.View) bool {
 		n, _ := v.Node(m.name)
-		return strings.Contains(n.Stat.Warning, "failsafe has no effect") && strings.Contains(n.Stat.Warning, "neither --web nor --sentinel")
+		return n.Stat.NoFailsafe && strings.Contains(n.Stat.Warning, "neither --web nor --sentinel")
 	})
 	away := g.others(m)[0]
 	away.stop()

@@ -55,7 +55,7 @@ func TestStrayMaster(t *testing.T) {
 		if got := !file.record().Replica; got != want {
 			t.Errorf("with the register %s, the record shows a promotion: %t, want %t", r.Encode(), got, want)
 		}
-		byHand := policy.Own{Log: true, ReplID: "z", Master: true, Restarted: true}
+		byHand := policy.Own{Log: true, ReplID: "z", Master: true, Source: failover.SourceUncheckedFile}
 		err := file.Update(&failover.View{Register: r}, &byHand, position.Info{Ungated: true})
 		if err != nil || file.record().Replica {
 			t.Errorf("with the register %s, an ungated master has the record %+v, %v", r.Encode(), file.record(), err)
@@ -80,14 +80,15 @@ func TestFinalPosition(t *testing.T) {
 	}
 	check := func(process string, keys, size int64, want string) {
 		t.Helper()
-		o := policy.Own{RunID: process, Restarted: true, Log: true, Keys: keys}
+		o := policy.Own{RunID: process, Source: failover.SourceUncheckedFile, Log: true, Keys: keys}
 		file.Recall(&o, position.Info{Size: size, BaseSize: 88}, read)
 		b := file.Bid(ledBy("a"), &o)
-		if b.Short && b.HeldID != "" {
+		cut := b.Source == failover.SourceCutFile
+		if cut && b.HeldID != "" {
 			t.Errorf("a shortened file has a position: %+v", b)
 		}
-		if got := fmt.Sprint(o.Final, o.Held, b.Short); got != want {
-			t.Errorf("with %d keys in %d bytes, Final, Held and Short are %s, want %s", keys, size, got, want)
+		if got := fmt.Sprint(o.Final, o.Held, cut); got != want {
+			t.Errorf("with %d keys in %d bytes, Final, Held and cut are %s, want %s", keys, size, got, want)
 		}
 	}
 	record(88, true)

@@ -216,7 +216,7 @@ func (in info) own() policy.Own {
 		o.Second = -1
 	}
 	if !o.Master {
-		o.Source = net.JoinHostPort(in["master_host"], in["master_port"])
+		o.Follows = net.JoinHostPort(in["master_host"], in["master_port"])
 		o.Fenced = in["master_port"] == fencePort
 		o.Link = in["master_link_status"]
 		if in["master_sync_in_progress"] == "1" {
@@ -226,10 +226,15 @@ func (in info) own() policy.Own {
 	return o
 }
 
-// replicas returns the addresses of the replicas that a master may count for
-// min-replicas-to-write, and the number of those that have announced no port. The connections
-// of a gate are among the latter.
-func (in info) replicas() (addrs []string, portless int) {
+// replicas are the replicas that a master may count for min-replicas-to-write.
+type replicas struct {
+	addrs  []string
+	recent []string // those that have acknowledged lately
+	// portless is the number of those that have announced no port, like the connections of a gate.
+	portless int
+}
+
+func (in info) replicas() (r replicas) {
 	for name, value := range in {
 		if !strings.HasPrefix(name, "slave") {
 			continue
@@ -238,12 +243,16 @@ func (in info) replicas() (addrs []string, portless int) {
 		switch {
 		case fields["state"] != "online": // it is still receiving a copy
 		case fields["port"] == "0":
-			portless++
+			r.portless++
 		default:
-			addrs = append(addrs, net.JoinHostPort(fields["ip"], fields["port"]))
+			addr := net.JoinHostPort(fields["ip"], fields["port"])
+			r.addrs = append(r.addrs, addr)
+			if fields.int("lag") <= ackLagS {
+				r.recent = append(r.recent, addr)
+			}
 		}
 	}
-	return addrs, portless
+	return r
 }
 
 // ending reports whether Redis is shutting down.

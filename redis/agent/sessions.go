@@ -15,9 +15,10 @@ type tracker struct {
 	s        *session.Session
 	onChange func()
 
-	mu   sync.Mutex // guards the fields below
-	life *session.Life
-	span context.Context // nil between spans
+	mu    sync.Mutex // guards the fields below
+	life  *session.Life
+	span  context.Context // nil between spans
+	since time.Time       // when span was set
 }
 
 // run follows the session until ctx is done.
@@ -47,6 +48,7 @@ func (l *tracker) run(ctx context.Context) {
 func (l *tracker) set(life *session.Life, span context.Context) {
 	l.mu.Lock()
 	l.life, l.span = life, span
+	l.since = time.Now()
 	l.mu.Unlock()
 	l.onChange()
 }
@@ -74,16 +76,25 @@ func (l *tracker) isValid(id string) bool {
 	return valid && now == id
 }
 
-// left returns how long the session with the given id remains valid without another
-// heartbeat.
-func (l *tracker) left(id string) time.Duration {
+// validFor returns for how long the current session has been valid without a break.
+func (l *tracker) validFor() time.Duration {
+	if _, valid := l.current(); !valid {
+		return 0
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Since(l.since)
+}
+
+// left implements promise.Config.Session.
+func (l *tracker) left() (id string, left time.Duration) {
 	l.mu.Lock()
 	life := l.life
 	l.mu.Unlock()
-	if life == nil || life.ID() != id {
-		return 0
+	if life == nil {
+		return "", 0
 	}
-	return max(0, life.Deadline()-l.s.Now())
+	return life.ID(), max(0, life.Deadline()-l.s.Now())
 }
 
 // sessionsOf returns the store in which to end a session that a file ascribes to a node.

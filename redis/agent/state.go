@@ -81,7 +81,7 @@ func (s *state) reread(ctx context.Context, v *failover.View) error {
 		s.copied.recall(&n.Stat, in)
 	}
 	s.own.Partial = s.copied.incomplete(in, last)
-	s.own.Restarted = s.synced != s.own.RunID
+	s.own.SetRestarted(s.synced != s.own.RunID)
 	s.own.Live = !s.own.Partial && in.received() > 0
 	s.recallPosition(ctx)
 	leads := s.own.Master && v.Register.Writable() && v.Register.RunID == s.own.RunID
@@ -92,22 +92,22 @@ func (s *state) reread(ctx context.Context, v *failover.View) error {
 // setSynced records that a process has all of its master's data.
 func (s *state) setSynced(runID string) {
 	s.synced = runID
-	s.own.Restarted = runID != s.own.RunID
+	s.own.SetRestarted(runID != s.own.RunID)
 	s.need = 0
 }
 
-// catchUp clears Restarted when a restarted process has caught up with the master.
+// catchUp notes when a restarted process has caught up with the master.
 // In sync mode, it must have all data that the master had when their link came up.
 func (s *state) catchUp(ctx context.Context, v *failover.View) {
 	r := &v.Register
 	switch {
-	case !s.own.Restarted, r.State != failover.Running:
+	case !s.own.Source.Restarted(), r.State != failover.Running:
 		return
 	case r.Node == s.cfg.Name:
 		if !s.own.Master || r.RunID != s.own.RunID {
 			return
 		}
-	case s.own.Link != "up" || s.own.Source != r.Addr:
+	case s.own.Link != "up" || s.own.Follows != r.Addr:
 		s.need = 0
 		return
 	case v.Conf.Sync > 0:
@@ -204,7 +204,7 @@ func (in info) position() string {
 // is not so.
 func (s *state) cannotLoad(v *failover.View, node *failover.Node) string {
 	m, ok := v.Master()
-	if !ok || !s.own.Partial || s.own.Link != "down" || s.own.Source != m.Addr || !policy.Older(node, &m.Node) {
+	if !ok || !s.own.Partial || s.own.Link != "down" || s.own.Follows != m.Addr || !policy.Older(node, &m.Node) {
 		return ""
 	}
 	return "its " + node.Redis + " can't load the data of " + m.Name + ", which has " + m.Redis + "; upgrade this server"

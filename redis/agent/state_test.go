@@ -214,7 +214,7 @@ func TestMemoryOfCopies(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := newRecorder(t)
 			for _, s := range steps {
-				own := policy.Own{RunID: s.run, ReplID: "r", Log: s.what != "the file is off", Master: s.source == "", Source: s.source, Link: s.link}
+				own := policy.Own{RunID: s.run, ReplID: "r", Log: s.what != "the file is off", Master: s.source == "", Follows: s.source, Link: s.link}
 				if err := m.Update(ledBy("a"), &own, position.Info{Rewriting: s.writing, Received: s.received}); err != nil {
 					t.Fatal(err)
 				}

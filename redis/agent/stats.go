@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/backoff"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 	"github.com/doozer-store/doozer/internal/sys/wait"
+	"github.com/doozer-store/doozer/redis/policy"
 )
 
 // stats writes the published state of the node in the background, after a short
@@ -118,13 +119,14 @@ func (w *stats) write(ctx context.Context, s failover.Stat, id string) error {
 }
 
 // publish updates the state that View returns, and writes it to the store if the
-// change matters to others.
-func (a *Agent) publish(note string) {
+// change matters to others. note and saving are as in a failover.Stat.
+func (a *Agent) publish(note string, saving bool) {
 	v := a.f.View()
 	s := failover.Stat{
 		Role: failover.RoleDown, Offset: a.state.own.Offset, ReplID: a.state.own.ReplID, Link: a.state.own.Link, Gate: "closed",
 		RunID: a.state.own.RunID, Warning: a.warnings(&v), Loading: a.state.own.Up && a.state.own.Loading,
-		Epoch: v.Epoch, Note: note, LagMs: a.state.info.lag().Milliseconds(), At: time.Now().UnixMilli(),
+		Epoch: v.Epoch, Note: note, Saving: saving, LagMs: a.state.info.lag().Milliseconds(), At: time.Now().UnixMilli(),
+		NoFailsafe: a.promises.Problem() != "",
 	}
 	switch {
 	case !a.state.own.Up || a.state.own.Loading:
@@ -142,7 +144,9 @@ func (a *Agent) publish(note string) {
 	if s.Slow {
 		s.Role = failover.RoleMaster // writes wait, so its clients should stay
 	}
-	s.NoMaster = a.witness.saw(v.Epoch).silent
+	saw := a.witness.saw(v.Epoch)
+	s.MissedMaster = saw.missed
+	s.NoMaster = policy.NoMaster(v.Conf, saw.silentFor, a.tracker.validFor())
 	if a.setup.login.refused && a.state.own.Up {
 		s.LoginRefused = true
 		s.Note = a.setup.login.note
@@ -333,7 +337,7 @@ func (m *lagMeter) measure(ctx context.Context, v *failover.View, s *failover.St
 // follows reports whether a replica belongs to the master in r. It may have left that master's address.
 func (in info) follows(r *failover.Register) bool {
 	o := in.own()
-	return o.Source == r.Addr || o.Fenced && o.ReplID == r.ReplID
+	return o.Follows == r.Addr || o.Fenced && o.ReplID == r.ReplID
 }
 
 // copying reports whether a master is sending a full copy, or preparing one. A
@@ -350,18 +354,24 @@ func (in info) copying() bool {
 // linkProblem explains why a replica receives nothing from the master at addr. its
 // is the INFO of the master, or err the reason why the master did not respond.
 func linkProblem(addr, link string, its info, err error) string {
-	var errno syscall.Errno
 	switch {
-	case errors.As(err, &errno) && !wait.TimedOut(err):
-		return fmt.Sprintf("can't connect to the master at %s: %v", addr, errno)
 	case err != nil:
-		return fmt.Sprintf("can't connect to the master at %s: %s", addr, wait.Reason(err))
+		return cantConnect(addr, err)
 	case link == "up":
 		return "it receives data more slowly than the master writes"
 	case its["rdb_last_bgsave_status"] == "err":
 		return "the master can't create a copy of its data; its log has the reason"
 	}
 	return "Redis can't replicate from " + addr + ", although its agent can connect there; the logs of both servers have the reason"
+}
+
+// cantConnect explains the error of a request to the master at addr.
+func cantConnect(addr string, err error) string {
+	why := wait.Reason(err)
+	if errno, ok := errors.AsType[syscall.Errno](err); ok && !wait.TimedOut(err) {
+		why = errno.Error()
+	}
+	return fmt.Sprintf("can't connect to the master at %s: %s", addr, why)
 }
 
 // Lag returns how far this Redis is behind its master. It queries both servers.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -47,39 +46,24 @@ func (e *env) txn(ctx context.Context, t client.Txn) (int64, error) {
 // ErrStoreReplaced means that the addresses of the store now belong to another
 // cluster. A client never switches to another cluster, so the store must be opened
 // again.
-var ErrStoreReplaced = errors.New("the store was replaced by another cluster")
+var ErrStoreReplaced = client.ErrReplaced
 
-const (
-	// replacedEvery is the interval at which an agent without contact to the store
-	// checks whether the store was replaced.
-	replacedEvery = time.Second
-	// replacedAfter is the time after which unreachable nodes of the old cluster
-	// count as gone if a node of another cluster responds. Nodes that are not part
-	// of the new cluster may stay unreachable forever.
-	replacedAfter = 30 * time.Second
-)
+// replacedEvery is the interval at which an agent without contact to the store
+// checks whether the store was replaced.
+const replacedEvery = time.Second
 
-// awaitReplacement checks the store while the view is outdated. It returns
-// ErrStoreReplaced, with the cause, once the store was replaced, or nil when ctx is
-// done.
+// awaitReplacement checks the store while the view is outdated. It returns the client's
+// ErrStoreReplaced, or nil when ctx is done.
 func (e *env) awaitReplacement(ctx context.Context) error {
-	var since time.Time // when a node of another cluster first responded
 	for sleep.For(ctx, replacedEvery) == nil {
-		var err error
-		if !e.f.View().Fresh {
-			call, cancel := context.WithTimeout(ctx, callLimit)
-			_, err = e.cfg.Store.Get(call, e.paths.Conf())
-			cancel()
-		}
-		switch {
-		case !errors.Is(err, client.ErrWrongCluster):
-			since = time.Time{}
+		if e.f.View().Fresh {
 			continue
-		case since.IsZero():
-			since = time.Now()
 		}
-		if !errors.Is(err, client.ErrUnreachable) || time.Since(since) >= replacedAfter {
-			return fmt.Errorf("%w: %v", ErrStoreReplaced, err)
+		call, cancel := context.WithTimeout(ctx, callLimit)
+		_, err := e.cfg.Store.Get(call, e.paths.Conf())
+		cancel()
+		if errors.Is(err, ErrStoreReplaced) {
+			return err
 		}
 	}
 	return nil

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 	"github.com/doozer-store/doozer/internal/sys/wait"
 	"github.com/doozer-store/doozer/redis/policy"
@@ -19,15 +21,22 @@ import (
 // goroutine of run uses witness, except for saw.
 type witness struct {
 	*env
+	lookUp func(ctx context.Context, host string) ([]string, error)
+
 	conn *replica.Conn // to the master, or nil
-	last atomic.Pointer[sighting]
+	// resolved maps the announced address of the last conn to its IP address and port.
+	resolved map[string]string
+	last     atomic.Pointer[sighting]
 }
 
 // sighting describes the master of an epoch, as a witness sees it.
 type sighting struct {
 	epoch    int64
 	occupant policy.Occupant
-	silent   bool // nobody has answered for too long
+	why      string // explains an occupant other than the master
+	missed   bool   // nobody has answered the last request
+	// silentFor is the time between the last answer and the end of that request.
+	silentFor time.Duration
 }
 
 // saw returns the last sighting of an epoch's master.
@@ -51,17 +60,58 @@ func (w *witness) run(ctx context.Context) {
 			w.disconnect()
 		}
 		if r := &v.Register; r.Writable() && r.Node != w.cfg.Name {
-			runID, err := w.ask(ctx, r.Addr)
-			if answered(err) {
+			s := w.check(ctx, &v)
+			if s.missed {
+				s.silentFor = time.Since(heard)
+			} else {
 				heard = time.Now()
 			}
-			s := w.saw(epoch)
-			s.occupant = occupant(s.occupant, runID == r.RunID, err)
-			s.silent = time.Since(heard) >= max(unreachableAfter, v.Conf.TTL())
 			w.report(s)
 		}
 		_ = sleep.For(ctx, checkEvery)
 	}
+}
+
+// check asks the master of v, and returns the sighting without silentFor.
+func (w *witness) check(ctx context.Context, v *failover.View) sighting {
+	r := &v.Register
+	runID, err := w.ask(ctx, r.Addr, r.Addr)
+	s := sighting{epoch: v.Epoch}
+	s.occupant = occupant(w.saw(v.Epoch).occupant, runID == r.RunID, err)
+	s.missed = !answered(err) && !w.onlyNamesFail(ctx, v, err)
+	switch {
+	case s.occupant == policy.TheMaster:
+	case err != nil:
+		s.why = cantConnect(r.Addr, err)
+	default:
+		s.why = "another server answers at the master's address " + r.Addr
+	}
+	return s
+}
+
+// onlyNamesFail reports whether err comes from a resolver that finds no other server either, while
+// the master still answers where it last did. Clients could not find a successor then. A group
+// of two has no other name to compare with, and its one report deposes nobody.
+func (w *witness) onlyNamesFail(ctx context.Context, v *failover.View, err error) bool {
+	r := &v.Register
+	if _, ok := errors.AsType[*net.DNSError](err); !ok || w.resolved[r.Addr] == "" || len(v.Nodes) < 3 {
+		return false
+	}
+	runID, err := w.ask(ctx, r.Addr, w.resolved[r.Addr])
+	w.disconnect() // the next request tries the name again
+	if !answered(err) || err == nil && runID != r.RunID {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, witnessLimit)
+	defer cancel()
+	return !slices.ContainsFunc(v.Nodes, func(n failover.NodeView) bool {
+		if n.Name == w.cfg.Name || n.Name == r.Node {
+			return false // a host knows its own name without a name server
+		}
+		host, _, _ := net.SplitHostPort(n.Addr)
+		_, err := w.lookUp(ctx, host)
+		return err == nil
+	})
 }
 
 func (w *witness) report(s sighting) {
@@ -95,16 +145,21 @@ func answered(err error) bool {
 	return err == nil || !wait.TimedOut(err) && !errors.Is(err, io.EOF)
 }
 
-// ask returns the run id of the server at addr.
-func (w *witness) ask(ctx context.Context, addr string) (runID string, err error) {
+// ask returns the run id of the server that announces addr. If it needs a connection, it dials at.
+func (w *witness) ask(ctx context.Context, addr, at string) (runID string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, witnessLimit)
 	defer cancel()
 	if w.conn == nil {
 		target := w.redis.target
-		target.Addr = addr
+		target.Addr = at
+		if target.TLS != nil && target.TLS.ServerName == "" {
+			target.TLS = target.TLS.Clone()
+			target.TLS.ServerName, _, _ = net.SplitHostPort(addr)
+		}
 		if w.conn, err = replica.Open(ctx, target); err != nil {
 			return "", err
 		}
+		w.resolved = map[string]string{addr: w.conn.RemoteAddr().String()}
 	}
 	text, err := w.conn.Do(ctx, "INFO", "server")
 	if err != nil && !errors.Is(err, replica.ErrRefused) {

@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/redis/policy"
+	"github.com/doozer-store/doozer/redis/redistest"
 	"github.com/doozer-store/doozer/redis/replica"
 )
 
@@ -90,6 +91,68 @@ func TestStranger(t *testing.T) {
 	o.until("it is fenced", func() bool { return o.redis.Info("master_port") == fencePort })
 }
 
+// TestReplicaSaysWhyItCannotJoin checks the note of a replica that has never reached the master.
+func TestReplicaSaysWhyItCannotJoin(t *testing.T) {
+	t.Parallel()
+	block := map[*node]func(){}
+	g := newGroupWith(t, 2, nil, func(n *node) { n.cfg.Announce, block[n] = forward(t, n.redis.Addr) })
+	m, _ := g.awaitMaster(0)
+	g.awaitReady(m)
+	o := g.others(m)[0]
+	o.redis.Kill()
+	o.redis.Wipe()
+	block[m]()
+	o.redis.Run()
+	want := "can't connect to the master at " + m.cfg.Announce + ": connection refused"
+	g.await("the note names the cause", func(v failover.View) bool {
+		n, _ := v.Node(o.name)
+		return n.Stat.Note == want && n.Stat.Role == failover.RoleReplica
+	})
+}
+
+// TestFailingLookups checks when a witness excuses a master whose name it can't look up.
+func TestFailingLookups(t *testing.T) {
+	t.Parallel()
+	master := redistest.Start(t)
+	const name = "no..name:6379" // the resolver rejects it without a query
+	gone, block := forward(t, master.Addr)
+	block()
+	for _, tt := range []struct {
+		name        string
+		lastAt      string
+		runID       string
+		resolves    string
+		wantMissing bool
+	}{
+		{"all names fail", master.Addr, master.Info("run_id"), "", false},
+		{"each host knows its own name", master.Addr, master.Info("run_id"), "b", false},
+		{"only the master's name is gone", master.Addr, master.Info("run_id"), "c", true},
+		{"the master is unreachable too", gone, master.Info("run_id"), "", true},
+		{"another server has its address", master.Addr, "other", "", true},
+		{"it has never answered", "", master.Info("run_id"), "", true},
+	} {
+		w := &witness{env: testEnv(t, replica.Target{}), resolved: map[string]string{name: tt.lastAt}}
+		w.cfg.Name = "b"
+		w.lookUp = func(_ context.Context, host string) ([]string, error) {
+			if host == tt.resolves {
+				return []string{"127.0.0.1"}, nil
+			}
+			return nil, &net.DNSError{Name: host, IsTimeout: true}
+		}
+		v := failover.View{Register: failover.Register{State: failover.Running, Node: "a", Addr: name, RunID: tt.runID}}
+		for _, n := range []string{"a", "b", "c"} {
+			v.Nodes = append(v.Nodes, failover.NodeView{Node: failover.Node{Name: n, Addr: n + ":6379"}})
+		}
+		if s := w.check(t.Context(), &v); s.missed != tt.wantMissing {
+			t.Errorf("%s: the witness saw %+v", tt.name, s)
+		}
+		v.Nodes = v.Nodes[:2]
+		if s := w.check(t.Context(), &v); !s.missed {
+			t.Errorf("%s, in a group of two: the witness saw %+v", tt.name, s)
+		}
+	}
+}
+
 func TestOccupant(t *testing.T) {
 	for _, tt := range []struct {
 		isMaster bool
@@ -130,4 +193,23 @@ func TestNewReplicationID(t *testing.T) {
 	}
 	m.redis.Kill()
 	g.awaitMaster(v.Epoch)
+}
+
+// An old master that can't reach its successor sends its clients away. A replica keeps them.
+func TestClientsLeaveStrandedMaster(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t)
+	gone, block := forward(t, server.Addr)
+	block()
+	v := &failover.View{Register: failover.Register{State: failover.Running, Addr: gone}}
+	for _, wasMaster := range []bool{false, true} {
+		a := &Agent{env: testEnv(t, replica.Target{Addr: server.Addr}), state: &state{own: policy.Own{Master: wasMaster}}}
+		before := server.Do("CLIENT", "ID")
+		if err := a.checkMaster(t.Context(), v); err == nil {
+			t.Fatal("the master is reachable")
+		}
+		if left := server.Do("CLIENT", "ID") != before; left != wasMaster {
+			t.Errorf("old master: %v; its client was disconnected: %v", wasMaster, left)
+		}
+	}
 }

@@ -251,7 +251,7 @@ type replaceableStore struct {
 
 func (s *replaceableStore) Get(ctx context.Context, path string, opts ...client.ReadOption) (client.File, error) {
 	if s.replaced.Load() {
-		return client.File{}, client.ErrWrongCluster
+		return client.File{}, client.ErrReplaced
 	}
 	return s.Store.Get(ctx, path, opts...)
 }

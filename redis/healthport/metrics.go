@@ -3,7 +3,6 @@ package healthport
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -83,10 +82,7 @@ func hasWarning(v *failover.View) bool {
 }
 
 // spoilsFailsafe reports whether the master would stop without the store, because of n.
-// Agents of all versions report that with these words.
-func spoilsFailsafe(n failover.NodeView) bool {
-	return !n.Alive || strings.Contains(n.Stat.Warning, "failsafe has no effect")
-}
+func spoilsFailsafe(n failover.NodeView) bool { return !n.Alive || n.Stat.NoFailsafe }
 
 func truth(b bool) float64 {
 	if b {

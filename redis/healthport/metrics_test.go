@@ -23,7 +23,7 @@ func TestLossAndFailsafeMetrics(t *testing.T) {
 		{"healthy", func(*failover.View) {}, "failsafe_effective=1 history_losses=0"},
 		{"failsafe is off", func(v *failover.View) { v.Conf.Failsafe = false }, "history_losses=0"},
 		{"a dead agent", func(v *failover.View) { v.Nodes[1].Alive = false }, "failsafe_effective=0 history_losses=0"},
-		{"no promise", func(v *failover.View) { v.Nodes[0].Stat.Warning = "x; failsafe has no effect: y" }, "failsafe_effective=0 history_losses=0"},
+		{"no promise", func(v *failover.View) { v.Nodes[0].Stat.NoFailsafe = true }, "failsafe_effective=0 history_losses=0"},
 		{"deletions", func(v *failover.View) {
 			v.History = []failover.Hist{{Deletions: map[string]failover.Lost{"n2": {Commands: 9}}}}
 		}, "failsafe_effective=1 history_losses=0"},

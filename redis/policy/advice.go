@@ -34,7 +34,7 @@ func (e *election) promoteCommand(w *failover.Bid) string {
 // newest returns the bid that provably has the writes of all others, or nil.
 func (e *election) newest() *failover.Bid {
 	return e.best(func(w *failover.Bid) bool {
-		flawed := w.Short || w.Unsound || w.Partial
+		flawed := w.Source == failover.SourceCutFile || w.Unsound || w.Partial
 		return !flawed && e.best(func(b *failover.Bid) bool { return !e.includes(w, b) }) == nil
 	})
 }
@@ -64,13 +64,13 @@ func (e *election) describe(b *failover.Bid) string {
 		return text + " of an incomplete copy"
 	case b.Unsound:
 		return text + " and has dropped writes"
-	case b.Short:
+	case b.Source == failover.SourceCutFile:
 		return text + " from a shortened append-only file"
 	case e.strayed(b), fromLog(b) && b.HeldID != "" && unknown:
 		return text + " from its append-only file of an unknown history"
 	case fromLog(b) && e.keptAll(b):
 		return text + " from its append-only file as the last master"
-	case fromLog(b) && !b.Old && e.recorded(b) >= 0:
+	case fromLog(b) && !b.Source.Outdated() && e.recorded(b) >= 0:
 		return fmt.Sprintf("%s from its append-only file last seen at offset %d", text, e.recorded(b))
 	case b.Keys == 0:
 		return text

@@ -40,10 +40,11 @@ func (e *election) mayBid(n failover.NodeView) bool {
 }
 
 // contends reports whether the missing bid of a node could win. It can't if its agent has seen the
-// election, and reports why its server takes no part.
+// election, and reports why its server takes no part. Nor can a server that has never joined the
+// last master.
 func (e *election) contends(n failover.NodeView) bool {
 	declines := n.Stat.Epoch == e.Epoch && n.Stat.Role != failover.RoleDown && n.Stat.Note != ""
-	eligible := n.Priority > 0 && n.Stat.Link != "sync"
+	eligible := n.Priority > 0 && n.Stat.Link != "sync" && !n.Stat.Saving
 	return e.mayBid(n) && eligible && !declines
 }
 

@@ -32,6 +32,7 @@ func TestBidTime(t *testing.T) {
 		{"b has no agent", func(_ *View, b *NodeView, _ *Bid) { b.Alive = false }, 0},
 		{"b has priority 0", func(_ *View, b *NodeView, _ *Bid) { b.Priority = 0 }, short},
 		{"b has half a copy", func(_ *View, b *NodeView, _ *Bid) { b.Stat.Link = "sync" }, short},
+		{"b is saving its data", func(_ *View, b *NodeView, _ *Bid) { b.Stat.Saving = true }, short},
 		{"b declines", func(v *View, b *NodeView, _ *Bid) { b.Stat.Epoch, b.Stat.Note = v.Epoch, refused }, short},
 		{"b has an earlier note", func(_ *View, b *NodeView, _ *Bid) { b.Stat.Note = refused }, long},
 		{"c has the last write", ends(100, healthy), short},
@@ -42,7 +43,7 @@ func TestBidTime(t *testing.T) {
 		{"c has all of an orderly stop", func(v *View, _ *NodeView, _ *Bid) { v.Register.Orderly = true }, short},
 		{"c is an empty cache", func(v *View, _ *NodeView, c *Bid) {
 			v.Conf.RestartWaitMs = 0
-			*c = Bid{Node: "c", ReplID: "new", Priority: 100, Restarted: true}
+			*c = Bid{Node: "c", ReplID: "new", Priority: 100, Source: SourceRDB}
 		}, long},
 		{"c follows b, which was promoted by hand", func(_ *View, b *NodeView, c *Bid) {
 			b.Priority = 0

@@ -1,39 +1,117 @@
 package policy
 
 import (
-	"strings"
+	"slices"
+	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
 )
 
-// This file has the decisions for a master that only its own agent can reach.
+// This file has the decisions for a master that others can't reach.
 
 // unreachable is the reason for replacing a master that is cut off.
 const unreachable = "the other servers can't reach the master"
 
 // steppedDown reports whether the previous master gave up its role because it was cut off.
-func steppedDown(r *failover.Register) bool { return strings.HasSuffix(r.Why, unreachable) }
+func steppedDown(r *failover.Register) bool { return r.Cause == failover.CauseCutOff }
 
-// handleCutOff decides for the agent of a master that only this agent can reach. The
-// master steps down if a majority says so, and another node would be elected. With fewer
-// reports, the fault may as well be on the other side.
+// untilSettled returns how long an agent must still doubt the silence of the master, if its own
+// session has been valid for validFor.
+//
+// After an outage of the network, the silence says nothing about the master, and hosts may find
+// the store before they find each other. So both the agents that report it and the master that acts
+// on it first give the network a moment. The count of the silence does not begin anew: the floor
+// would pass the replicas, and none could take over.
+func untilSettled(c failover.Conf, validFor time.Duration) time.Duration {
+	return min(settleTime, c.TTL()/3) - validFor
+}
+
+// NoMaster returns Stat.NoMaster for an agent whose requests to the master have had no answer for
+// silentFor. validFor is as in a Situation.
+func NoMaster(c failover.Conf, silentFor, validFor time.Duration) bool {
+	return silentFor >= max(unreachableAfter, c.TTL()) && untilSettled(c, validFor) <= 0
+}
+
+// handleCutOff decides for the agent of a master that only this agent can reach.
 func (s *Situation) handleCutOff(from []failover.NodeView) Action {
-	v := &s.View
-	if a, ok := s.postpone(unreachable); ok {
+	if a, ok := s.keepRole(from); ok {
 		return a
 	}
+	if wait := untilSettled(s.View.Conf, s.ValidFor); wait > 0 {
+		return idleFor(wait, unreachable+", but the network may just be returning")
+	}
+	return s.stepDown()
+}
+
+// stepDown starts an election because the other servers can't reach this one.
+func (s *Situation) stepDown() Action {
+	return s.startElection(unreachable, true).because(failover.CauseCutOff)
+}
+
+// keepRole returns true if the master stays although the nodes in from can't reach it. It steps
+// down only if they are a majority, and another node would be elected. With fewer reports, the
+// fault may as well be on the other side.
+func (s *Situation) keepRole(from []failover.NodeView) (Action, bool) {
+	v := &s.View
+	if a, ok := s.postpone(unreachable); ok {
+		return a, true
+	}
 	if !v.Fresh || len(from) <= len(v.Nodes)/2 {
-		return idle(unreachable + ", but they are no majority; 'doozer redis promote SERVER --accept-loss' replaces it")
+		return idle(unreachable + ", but they are no majority; 'doozer redis promote SERVER --accept-loss' replaces it"), true
 	}
 	choice := s.predictElection()
 	if choice.Winner == nil {
-		return idle(unreachable + ", and none could take over: " + choice.Why)
+		return idle(unreachable + ", and none could take over: " + choice.Why), true
 	}
 	if steppedDown(&v.Register) && choice.Winner.ReplID != v.Register.ReplID {
 		// If no server reaches any other, they would take turns forever.
-		return idle(unreachable + ", and the last failover has not helped")
+		return idle(unreachable + ", and the last failover has not helped"), true
 	}
-	return s.startElection(unreachable, true)
+	return Action{}, false
+}
+
+// Contact says whom a master has lost.
+type Contact struct {
+	// NoReplica reports that no other server of the group has acknowledged lately.
+	NoReplica bool
+	// NoStore reports that the store does not answer, and that the other agents have not promised to
+	// keep the master.
+	NoStore bool
+}
+
+// Doomed reports whether the writes that a master accepts now will be lost, unless the network
+// returns. Its agent then makes them wait. Of s, it needs View, Name, SinceAuto and Own.Slow.
+//
+// Writes are doomed if they reach no replica, and the master is about to be replaced. Either its
+// session is about to end, or it is about to step down because the other agents miss it.
+func Doomed(s Situation, c Contact) bool {
+	v := &s.View
+	if !c.NoReplica || v.Register.State != failover.Running || v.Conf.Paused {
+		return false
+	}
+	if c.NoStore {
+		// The offsets in the view are too old to predict the election.
+		return slices.ContainsFunc(v.Nodes, func(n failover.NodeView) bool { return s.wouldBid(&n) && n.Priority > 0 })
+	}
+	v.Nodes = slices.Clone(v.Nodes)
+	for i := range v.Nodes {
+		stat := &v.Nodes[i].Stat
+		stat.NoMaster = stat.NoMaster || stat.MissedMaster
+	}
+	from := s.cutOff()
+	if len(from) == 0 {
+		return false
+	}
+	_, stays := s.keepRole(from)
+	return !stays
+}
+
+// cutOff is View.CutOff for the master's own agent, which is the first to notice a slow command.
+func (s *Situation) cutOff() []failover.NodeView {
+	if s.Own.Slow {
+		return nil
+	}
+	return s.View.CutOff()
 }
 
 // abstains reports whether this node holds back its bid. A master that has stepped down has

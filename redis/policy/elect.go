@@ -169,7 +169,7 @@ func (e *election) position(b *failover.Bid) int64 {
 	switch {
 	case e.Register.ReplID == "":
 		return b.Offset
-	case b.Leftover:
+	case b.Source == failover.SourceNone:
 		return -1
 	}
 	at, whole := locate(e.View, b.ReplID, b.Offset)
@@ -196,8 +196,8 @@ func (e *election) recorded(b *failover.Bid) int64 {
 // file.
 func (e *election) lastLog(b *failover.Bid) bool {
 	last := e.Register.ReplID != "" && b.Node == e.Register.Prev
-	hasFile := b.Log && !b.Old && (b.Keys > 0 || b.Intact)
-	return last && b.Restarted && hasFile
+	hasFile := b.Source == failover.SourceWholeFile || b.Source == failover.SourceUncheckedFile && b.Keys > 0
+	return last && hasFile
 }
 
 // keptAll reports whether the agent also has a recent record of that file, which then should have
@@ -257,7 +257,7 @@ func (e *election) witnessesNeeded(at int64) int {
 		case !mayWin(b) || e.position(b) < r.StartOffset || e.position(b) > at:
 		case b.Node == r.Prev && b.RunID == r.PrevRunID && b.Master:
 			return 0 // it received all writes
-		case b.Node != r.Prev && !b.Restarted:
+		case b.Node != r.Prev && !b.Source.Restarted():
 			need--
 		}
 	}

@@ -109,7 +109,7 @@ func TestElect(t *testing.T) {
 		{"enough for sync", func(v *View, _, _ *Bid) { v.Conf.Sync = 1 }, "b"},
 		{"too few for sync", func(v *View, _, c *Bid) {
 			v.Conf.Sync = 1
-			c.Restarted = true
+			c.Source = SourceRDB
 		}, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -151,7 +151,7 @@ func dropWrites(bids ...*Bid) {
 // restart turns bids into those of servers that have only the data of their disks.
 func restart(bids ...*Bid) {
 	for _, b := range bids {
-		b.Restarted = true
+		b.Source = SourceRDB
 		b.Live = false
 	}
 }

@@ -18,10 +18,10 @@ import (
 // fewer. It stops an election only where the records don't suffice.
 
 // fromDisk reports whether a server has only the data that it read from its disk.
-func fromDisk(b *failover.Bid) bool { return b.Restarted && !b.Live }
+func fromDisk(b *failover.Bid) bool { return b.Source.Restarted() && !b.Live }
 
 // fromLog reports whether a server has only the data of its append-only file.
-func fromLog(b *failover.Bid) bool { return fromDisk(b) && b.Log }
+func fromLog(b *failover.Bid) bool { return fromDisk(b) && b.Source.AppendOnly() }
 
 // shareOrigins completes the bids that lack the origin of their history, as those from RDB
 // files do, if another bid has it.
@@ -45,7 +45,7 @@ func (e *election) complete(b *failover.Bid) bool {
 // stopped in an orderly way. A replica's append-only file may lack its last second.
 func (e *election) hasFloor(b *failover.Bid) bool {
 	if fromLog(b) {
-		whole := b.Node == e.Register.Prev && b.Intact
+		whole := b.Node == e.Register.Prev && b.Source.Checked()
 		return whole && e.recorded(b) >= e.floor.Offset
 	}
 	return e.position(b) >= e.floor.Offset
@@ -71,28 +71,50 @@ func (e *election) rival(w *failover.Bid) *failover.Bid {
 // mayHaveMore reports whether b may have writes that w lacks and must not lose, although their
 // positions don't show it.
 func (e *election) mayHaveMore(b, w *failover.Bid) bool {
-	moreKeys := b.Keys > w.Keys
-	awaitsRewrite := b.HeldID == "" && b.Old // its file is from before its first full copy
-	copiedFromWinner := e.keptAll(w) && fromLog(b) && e.unknown(b) && (awaitsRewrite || b.HeldID == w.HeldID)
 	switch {
-	case b.Keys == 0 && !b.Intact, b.Partial, b.Leftover, covers(w, b):
+	case !hasData(b), covers(w, b):
 		return false
 	case e.branched(b, w), e.strayed(b):
-		return true
-	case copiedFromWinner:
-		return moreKeys
-	case b.Short:
-		return b.Keys >= w.Keys
+		return true // it has been a master apart from the group
+	case e.copiedFrom(b, w):
+		return b.Keys > w.Keys
+	case b.Source == failover.SourceCutFile:
+		return b.Keys >= w.Keys // it has no position any more
 	case e.unknown(b):
-		return moreKeys || !b.Old
+		return b.Keys > w.Keys || !b.Source.Outdated() // its history may be the newest
 	case e.unknown(w):
-		return moreKeys || !fromLog(w) && b.Offset > w.Offset
-	case fromLog(w) && !w.Intact:
-		return moreKeys
+		return looksNewer(b, w)
+	case fromLog(w) && !w.Source.Checked():
+		return b.Keys > w.Keys // the file of w may have been cut
 	}
+	return e.mayExceedRecords(b, w) && e.outnumbers(b, w)
+}
+
+// hasData reports whether a bid has any state of the group. A checked file without keys has one: the
+// last key may have been deleted.
+func hasData(b *failover.Bid) bool {
+	return (b.Keys > 0 || b.Source.Checked()) && !b.Partial && b.Source != failover.SourceNone
+}
+
+// copiedFrom reports whether the file of b has an unknown history only because it was following w,
+// the last master. It is from before its first full copy, or has the same record as w.
+func (e *election) copiedFrom(b, w *failover.Bid) bool {
+	awaitsRewrite := b.HeldID == "" && b.Source.Outdated()
+	return e.keptAll(w) && fromLog(b) && e.unknown(b) && (awaitsRewrite || b.HeldID == w.HeldID)
+}
+
+// looksNewer compares b with a bid of an unknown history. The offset of an append-only file begins at
+// zero, and so says nothing.
+func looksNewer(b, w *failover.Bid) bool {
+	return b.Keys > w.Keys || !fromLog(w) && b.Offset > w.Offset
+}
+
+// mayExceedRecords reports whether b may have writes that count although no record shows them. It may
+// have been a master, or in sync mode have confirmed the last second of an append-only file.
+func (e *election) mayExceedRecords(b, w *failover.Bid) bool {
 	mayHaveStrayed := fromLog(b) && b.HeldRole != failover.RoleReplica && b.Node != e.Register.Prev
 	mayHaveConfirmed := e.Conf.Sync > 0 && (fromLog(w) || fromLog(b))
-	return (mayHaveStrayed || mayHaveConfirmed) && e.outnumbers(b, w)
+	return mayHaveStrayed || mayHaveConfirmed
 }
 
 // recordIsOld reports whether the record of an append-only file is behind a floor that any master

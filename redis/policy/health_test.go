@@ -28,7 +28,7 @@ func TestCutOff(t *testing.T) {
 		{"below the floor", func(v *View) { v.Nodes[0].Held = Held{ReplID: "r", Offset: 71} }, false, Idle, "promote b"},
 		{"an operator promotes", func(v *View) { v.Cmd = promote }, false, WriteRegister, "promote"},
 		{"the previous master was cut off too", func(v *View) {
-			v.Register.Why = unreachable
+			v.Register.Cause = CauseCutOff
 			v.Register.ReplID2 = "q"
 			v.Register.StartOffset = 70
 			v.Nodes[1].Stat.ReplID = "q"
@@ -36,15 +36,7 @@ func TestCutOff(t *testing.T) {
 		}, false, Idle, "has not helped"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			s := Situation{Name: "a", Session: "sa", Valid: true, SinceAuto: time.Hour}
-			s.Own = Own{Up: true, Master: true, GateOpen: true, ReplID: "r"}
-			s.View = View{Epoch: 7, Conf: DefaultConf(), MasterAlive: true, Fresh: true}
-			s.View.Register = Register{State: Running, Node: "a", Session: "sa", ReplID: "r"}
-			for _, name := range []string{"a", "b", "c"} {
-				n := NodeView{Node: Node{Name: name, Session: "s" + name, Priority: 100}, Alive: true}
-				n.Stat = Stat{Role: RoleReplica, Whole: true, ReplID: "r", Offset: 70, Epoch: 7, NoMaster: true}
-				s.View.Nodes = append(s.View.Nodes, n)
-			}
+			s := masterWith(Stat{NoMaster: true})
 			tt.change(&s.View)
 			if ok, why := s.View.Serving(); ok != tt.serving {
 				t.Errorf("Serving() = %t, %q; want %t", ok, why, tt.serving)
@@ -53,6 +45,78 @@ func TestCutOff(t *testing.T) {
 				t.Errorf("Decide() = %s, %q; want %s, %q", act.Kind, act.Why, tt.kind, tt.why)
 			}
 		})
+	}
+}
+
+// masterWith returns the situation of the master a in a group of three. Its replicas are whole, and
+// report the silence of a as in stat.
+func masterWith(stat Stat) Situation {
+	s := Situation{Name: "a", Session: "sa", Valid: true, ValidFor: time.Hour, SinceAuto: time.Hour}
+	s.Own = Own{Up: true, Master: true, GateOpen: true, ReplID: "r"}
+	s.View = View{Epoch: 7, Conf: NewConf(3), MasterAlive: true, Fresh: true}
+	s.View.Register = Register{State: Running, Node: "a", Session: "sa", ReplID: "r"}
+	for _, name := range []string{"a", "b", "c"} {
+		n := NodeView{Node: Node{Name: name, Session: "s" + name, Priority: 100}, Alive: true}
+		n.Stat = Stat{Role: RoleReplica, Whole: true, ReplID: "r", Offset: 70, Epoch: 7, MissedMaster: stat.MissedMaster, NoMaster: stat.NoMaster}
+		s.View.Nodes = append(s.View.Nodes, n)
+	}
+	return s
+}
+
+// TestReturningNetwork checks that no agent trusts the silence of the master just after it has found
+// the store again.
+func TestReturningNetwork(t *testing.T) {
+	s := masterWith(Stat{NoMaster: true})
+	conf := s.View.Conf
+	for validFor, trusted := range map[time.Duration]bool{0: false, 2 * time.Second: false, settleTime: true} {
+		s.ValidFor = validFor
+		if act := Decide(s); (act.Kind == WriteRegister) != trusted {
+			t.Errorf("after %v, the master decides %+v", validFor, act)
+		}
+		if got := NoMaster(conf, conf.TTL(), validFor); got != trusted {
+			t.Errorf("after %v, NoMaster() = %t", validFor, got)
+		}
+	}
+	if NoMaster(conf, conf.TTL()-1, time.Hour) {
+		t.Error("the master is reported before the TTL")
+	}
+	// A stuttering store breaks short sessions so often that they never last for settleTime.
+	if short := DefaultConf(); !NoMaster(short, time.Minute, short.TTL()/2) {
+		t.Error("with a short TTL, the master is not reported")
+	}
+}
+
+func TestDoomed(t *testing.T) {
+	alone, missed := Contact{NoReplica: true, NoStore: true}, Contact{NoReplica: true}
+	for _, tt := range []struct {
+		name    string
+		contact Contact
+		change  func(s *Situation)
+		want    bool
+	}{
+		{"cut off from everything", alone, func(s *Situation) { s.View.Nodes[1].Stat.MissedMaster = false }, true},
+		{"the same in a group of two", alone, func(s *Situation) { s.View.Nodes, s.View.Conf.Nodes = s.View.Nodes[:2], 2 }, true},
+		{"the same while paused", alone, func(s *Situation) { s.View.Conf.Paused = true }, false},
+		{"the same with outdated offsets", alone, func(s *Situation) { s.View.Register.StartOffset = 71 }, true},
+		{"the same without an heir", alone, func(s *Situation) { s.View.Nodes[1].Priority, s.View.Nodes[2].Stat.Whole = 0, false }, false},
+		{"the same in a switch", alone, func(s *Situation) { s.View.Register.State = Switching }, false},
+		{"without the store alone", Contact{NoStore: true}, func(*Situation) {}, false},
+		{"missed by its replicas", missed, func(*Situation) {}, true},
+		{"the same as the network returns", missed, func(s *Situation) { s.ValidFor = 0 }, true},
+		{"the same, but one acknowledges", Contact{}, func(*Situation) {}, false},
+		{"the same in a slow command", missed, func(s *Situation) { s.Own.Slow = true }, false},
+		{"the same soon after a failover", missed, func(s *Situation) { s.View.Conf.FlapMs, s.SinceAuto = 60_000, time.Second }, false},
+		{"missed by one", missed, func(s *Situation) { s.View.Nodes[1].Stat.MissedMaster = false }, false},
+		{"missed by no majority", missed, func(s *Situation) { s.View.Nodes[2].Alive = false }, false},
+	} {
+		s := masterWith(Stat{MissedMaster: true})
+		tt.change(&s)
+		if got := Doomed(s, tt.contact); got != tt.want {
+			t.Errorf("%s: got %t", tt.name, got)
+		}
+		if s.View.CutOff() != nil {
+			t.Errorf("%s: Doomed has changed the view", tt.name)
+		}
 	}
 }
 
@@ -70,6 +134,7 @@ func TestCanFailOver(t *testing.T) {
 		{"too old", func(_ *View, b *Stat) { b.LagMs = 16_000 }, "max_lag_s"},
 		{"old without a limit", func(v *View, _ *Stat) { v.Conf.MaxLagS = 0 }, ""},
 		{"an idle master", func(_ *View, b *Stat) { b.LagMs, b.MasterOffset = 16_000, 0 }, ""},
+		{"cut off for too long", func(_ *View, b *Stat) { b.LagMs, b.MasterOffset, b.NoMaster = 16_000, 0, true }, "max_lag_s"},
 		{"too many bytes", func(v *View, _ *Stat) { v.Conf.MaxLagBytes = 9 }, "max_lag_bytes"},
 	} {
 		v := View{Conf: DefaultConf(), Fresh: true, Register: Register{State: Running, Node: "a"}}

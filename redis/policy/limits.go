@@ -21,6 +21,13 @@ const (
 	// the register. After that it checks its own Redis every takeoverPoll.
 	takeoverGrace = 150 * time.Millisecond
 	takeoverPoll  = 10 * time.Millisecond
+	// unreachableAfter is the least time for which the master must be silent before another
+	// agent reports that. With the default max_lag_s, the floor has not yet passed the
+	// replicas by then, so one of them can take over.
+	unreachableAfter = 3 * time.Second
+	// settleTime is the time that the network gets after an agent has found the store again. It
+	// is enough for a new request to the master, and for the report of its result.
+	settleTime = 3 * time.Second
 	// holdPoll is the interval at which an agent checks whether its promise has expired.
 	holdPoll = 25 * time.Millisecond
 )

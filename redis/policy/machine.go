@@ -55,7 +55,7 @@ func Decide(s Situation) Action {
 // writes of the master.
 func (s *Situation) mayCopyStranger() bool {
 	left := s.Occupant == Stranger || s.Occupant == Nobody && s.Own.Link == "down"
-	follows := s.Own.Up && !s.Own.Loading && s.Own.Source == s.View.Register.Addr
+	follows := s.Own.Up && !s.Own.Loading && s.Own.Follows == s.View.Register.Addr
 	return left && follows && !s.HasLeft
 }
 
@@ -83,6 +83,13 @@ func (s *Situation) distrust() Action {
 
 // promised is the reason for which an agent with Situation.Hold waits.
 const promised = "waiting, because of a promise to the master to hold no election"
+
+// AsksForPromises reports whether an agent requests promises when its session is about to become
+// invalid. Promises for the session of a previous agent would only delay the failover. Of s, it
+// needs View, Name and Session.
+func AsksForPromises(s *Situation) bool {
+	return s.View.Conf.Failsafe && s.View.Register.State == failover.Running && s.ownsRegister()
+}
 
 // ownsRegister reports whether the register names this agent and its current
 // session.
@@ -153,6 +160,12 @@ func (s *Situation) startElection(why string, auto bool) Action {
 	return Action{Kind: WriteRegister, Next: next, Live: []string{s.Session}, Why: why, DropCmd: s.View.Cmd != nil && s.View.Cmd.Epoch < s.View.Epoch}
 }
 
+// because sets the cause in the register that an action writes.
+func (a Action) because(cause failover.Cause) Action {
+	a.Next.Cause = cause
+	return a
+}
+
 func (s *Situation) electing() Action {
 	v := &s.View
 	if s.usable() && !s.abstains() {
@@ -187,7 +200,7 @@ func (s *Situation) electing() Action {
 		State: failover.Promoting, Node: c.Winner.Node, Addr: n.Addr, Session: c.Winner.Session, RunID: c.Winner.RunID,
 		ReplID: r.ReplID, StartOffset: r.StartOffset, ReplID2: r.ReplID2,
 		Prev: r.Prev, PrevRunID: r.PrevRunID, PrevOffset: r.PrevOffset, AcceptedLoss: c.AcceptedLoss,
-		Election: v.Epoch, Auto: r.Auto, Began: r.Began, Why: r.Why, Orderly: r.Orderly,
+		Election: v.Epoch, Auto: r.Auto, Began: r.Began, Why: r.Why, Cause: r.Cause, Orderly: r.Orderly,
 	}}
 }
 
@@ -244,7 +257,7 @@ func (s *Situation) becomeMaster(bid *failover.Bid) Action {
 	next := failover.Register{
 		State: failover.Running, Node: s.Name, Addr: s.addr(), Session: s.Session, RunID: own.RunID,
 		ReplID: own.ReplID, StartOffset: own.Offset,
-		Prev: r.Prev, Election: r.Election, Auto: r.Auto, Began: r.Began, Why: r.Why,
+		Prev: r.Prev, Election: r.Election, Auto: r.Auto, Began: r.Began, Why: r.Why, Cause: r.Cause,
 	}
 	h := &failover.Hist{
 		Epoch: r.Election, From: r.Prev, To: s.Name, Why: r.Why, Auto: r.Auto, Began: r.Began, Ended: s.Now,

@@ -36,8 +36,8 @@ func TestFormerReplica(t *testing.T) {
 
 // TestKeptEveryWrite checks when a new master claims every write of the old master "a".
 func TestKeptEveryWrite(t *testing.T) {
-	file := func(node string, offset int64, intact bool) Bid {
-		return Bid{Node: node, Restarted: true, Log: true, Keys: 1, HeldID: "x", HeldOffset: offset, Intact: intact}
+	file := func(node string, offset int64, source Source) Bid {
+		return Bid{Node: node, Source: source, Keys: 1, HeldID: "x", HeldOffset: offset}
 	}
 	replica := Bid{Node: "b", ReplID: "x", Offset: 100}
 	for _, tt := range []struct {
@@ -47,12 +47,12 @@ func TestKeptEveryWrite(t *testing.T) {
 		bid     Bid
 		want    bool
 	}{
-		{"its file", true, Own{}, file("a", 100, true), true},
-		{"its file, and the store has missed the stop", false, Own{Final: true}, file("a", 100, true), true},
-		{"its file after a crash", false, Own{}, file("a", 100, true), false},
-		{"its file of an earlier stop", false, Own{Final: true}, file("a", 99, true), false},
-		{"its file of an unknown size", true, Own{}, file("a", 100, false), false},
-		{"a replica's file", true, Own{}, file("b", 100, true), false},
+		{"its file", true, Own{}, file("a", 100, SourceWholeFile), true},
+		{"its file, and the store has missed the stop", false, Own{Final: true}, file("a", 100, SourceWholeFile), true},
+		{"its file after a crash", false, Own{}, file("a", 100, SourceWholeFile), false},
+		{"its file of an earlier stop", false, Own{Final: true}, file("a", 99, SourceWholeFile), false},
+		{"its file of an unknown size", true, Own{}, file("a", 100, SourceUncheckedFile), false},
+		{"a replica's file", true, Own{}, file("b", 100, SourceWholeFile), false},
 		{"a replica", true, Own{}, replica, true},
 		{"a replica that is behind", true, Own{}, Bid{Node: "b", ReplID: "x", Offset: 99}, false},
 		{"a replica that once was a master, after a crash", false, Own{Final: true}, replica, false},

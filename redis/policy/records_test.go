@@ -15,8 +15,8 @@ func afterPowerCut() (v *View, a, b *Bid) {
 	for _, name := range []string{"a", "b"} {
 		v.Nodes = append(v.Nodes, NodeView{Node: Node{Name: name}, Alive: true})
 		v.Bids = append(v.Bids, Bid{
-			Node: name, ReplID: "new " + name, Priority: 100, Restarted: true, Keys: 10,
-			Log: true, Intact: true, HeldID: "x", HeldOffset: 110, HeldRole: RoleReplica,
+			Node: name, ReplID: "new " + name, Priority: 100, Keys: 10,
+			Source: SourceWholeFile, HeldID: "x", HeldOffset: 110, HeldRole: RoleReplica,
 		})
 	}
 	v.Nodes[0].Held = Held{ReplID: "x", Offset: 100}
@@ -35,7 +35,7 @@ func TestElectByRecords(t *testing.T) {
 	}{
 		{"a job has finished", func(*View, *Bid, *Bid) {}, ""},
 		{"the queue is empty", func(_ *View, a, _ *Bid) { a.Keys = 0 }, ""},
-		{"the master's file has no recorded size", func(_ *View, a, _ *Bid) { a.Intact = false }, waits},
+		{"the master's file has no recorded size", func(_ *View, a, _ *Bid) { a.Source = SourceUncheckedFile }, waits},
 		{"the replica's agent doesn't report its role", func(_ *View, _, b *Bid) { b.HeldRole = "" }, waits},
 		{"sync", func(v *View, _, _ *Bid) { v.Conf.Sync = 1 }, waits},
 		{"sync, and the key has expired after the stop", func(v *View, a, _ *Bid) {

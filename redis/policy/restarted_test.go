@@ -16,14 +16,14 @@ func TestElectRestarted(t *testing.T) {
 	lastLog := func(v *View, b *Bid) {
 		v.Register.Prev = b.Node
 		b.ReplID = "x"
-		b.Log = true
+		b.Source = SourceUncheckedFile
 		b.HeldID = "r"
 		b.HeldOffset = 60
 	}
 	shortLog := func(v *View, b *Bid) {
 		lastLog(v, b)
 		b.HeldID = ""
-		b.Short, b.Old = true, true
+		b.Source = SourceCutFile
 	}
 	for _, tt := range []struct {
 		name   string
@@ -61,7 +61,7 @@ func TestElectRestarted(t *testing.T) {
 			b.Offset = 40
 			c.Offset = 30
 		}, "max_lag_s"},
-		{"a file of a server without persistence", func(_ *View, b, _ *Bid) { b.Leftover = true }, "c"},
+		{"a file of a server without persistence", func(_ *View, b, _ *Bid) { b.Source = SourceNone }, "c"},
 		{"unknown data", func(_ *View, b, c *Bid) { b.ReplID, b.Keys = "x", 1000 }, "promote SERVER"},
 		{"an unknown history with a higher offset", func(_ *View, b, _ *Bid) { b.ReplID = "x" }, "promote SERVER"},
 		{"an unknown history with a lower offset", func(_ *View, _, c *Bid) { c.ReplID = "x" }, "promote SERVER"},
@@ -81,7 +81,7 @@ func TestElectRestarted(t *testing.T) {
 		}, "c has 3 keys from its append-only file as the last master, b has 10 keys at offset 100; compare their data"},
 		{"an old file has keys that were deleted", func(v *View, b, c *Bid) {
 			lastLog(v, c)
-			c.Intact = true
+			c.Source = SourceWholeFile
 			b.Offset, b.Keys = 40, 1000
 		}, "c"},
 		{"an old file has more keys than an unchecked one", func(v *View, b, c *Bid) {
@@ -97,19 +97,19 @@ func TestElectRestarted(t *testing.T) {
 		{"the last master has an append-only file", func(v *View, b, c *Bid) {
 			v.Register.Prev = "c"
 			c.ReplID = "x"
-			c.Log = true
+			c.Source = SourceUncheckedFile
 			c.HeldID = "r"
 			c.HeldOffset = 99
 			a(v).Held = Held{ReplID: "r", Offset: 99}
 		}, "c"},
 		{"its record is older than the floor", func(v *View, b, c *Bid) {
 			lastLog(v, c)
-			c.Intact = true
+			c.Source = SourceWholeFile
 			a(v).Held = Held{ReplID: "r", Offset: 99}
 		}, "b"},
 		{"no other file has the floor either", func(v *View, b, c *Bid) {
 			lastLog(v, c)
-			c.Intact = true
+			c.Source = SourceWholeFile
 			a(v).Held = Held{ReplID: "r", Offset: 101}
 		}, "max_lag_s"},
 		{"the same position on a disk that stalls", func(v *View, _, c *Bid) {
@@ -120,25 +120,24 @@ func TestElectRestarted(t *testing.T) {
 		{"its append-only file is outdated", func(v *View, b, c *Bid) {
 			v.Register.Prev = "c"
 			c.ReplID = "x"
-			c.Log = true
+			c.Source = SourceOlderFile
 			c.HeldID = "r"
-			c.Old = true
 		}, "b"},
 		{"its agent does not know that file", func(v *View, b, c *Bid) {
 			v.Register.Prev = "c"
 			c.ReplID = "x"
-			c.Log = true
+			c.Source = SourceUncheckedFile
 		}, "promote SERVER"},
 		{"that file is beside an old one", func(v *View, b, c *Bid) {
 			v.Register.Prev = "c"
 			c.ReplID = "x"
-			c.Log = true
+			c.Source = SourceUncheckedFile
 			b.Offset = 40
 		}, "promote SERVER"},
 		{"the same position with more keys", func(_ *View, _, c *Bid) { c.Offset, c.Keys = 100, 11 }, "c"},
 		{"an append-only file", func(_ *View, _, c *Bid) {
 			c.ReplID = "x"
-			c.Log = true
+			c.Source = SourceUncheckedFile
 			c.HeldID = "r"
 			c.HeldOffset = 110
 		}, "c"},
@@ -158,7 +157,7 @@ func TestElectRestarted(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bid := func(name string, offset int64) Bid {
-				return Bid{Node: name, Session: "s" + name, ReplID: "r", Offset: offset, Second: -1, Priority: 100, Restarted: true, Keys: 10}
+				return Bid{Node: name, Session: "s" + name, ReplID: "r", Offset: offset, Second: -1, Priority: 100, Source: SourceRDB, Keys: 10}
 			}
 			v := &View{
 				Group:    "g",

@@ -3,7 +3,6 @@ package policy
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/doozer-store/doozer/client/failover"
 )
@@ -56,7 +55,7 @@ func (s *Situation) runMaster() Action {
 	if !own.GateOpen {
 		return Action{Kind: OpenGate, Node: r.Node}
 	}
-	if from := v.CutOff(); len(from) > 0 && !own.Slow {
+	if from := s.cutOff(); len(from) > 0 {
 		return s.handleCutOff(from)
 	}
 	return idle("")
@@ -83,6 +82,8 @@ func (s *Situation) handleLoss() (Action, bool) {
 	var why string
 	down := false
 	switch {
+	case own.Killed:
+		why, down = killed, true
 	case own.Dead:
 		why, down = "the Redis process exited", true
 	case own.Hung:
@@ -222,15 +223,19 @@ func (s *Situation) predictElection() Choice {
 	v.Nodes = slices.Clone(v.Nodes)
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
-		if n.Name == s.Name || !n.Alive || n.Stat.Role != failover.RoleReplica || !n.Stat.Whole {
+		if !s.wouldBid(n) {
 			n.Stat.Role = failover.RoleDown
 			continue
 		}
-		v.Bids = append(v.Bids, failover.Bid{
+		b := failover.Bid{
 			Node: n.Name, Session: n.Session, RunID: n.Stat.RunID, ReplID: n.Stat.ReplID, Offset: n.Stat.Offset, Second: -1,
-			Priority: n.Priority, Restarted: n.RunID != n.Stat.RunID, Unsound: n.Stat.Unsound != "",
+			Priority: n.Priority, Unsound: n.Stat.Unsound != "",
 			Keys: 1, // unknown, so it must not count as empty
-		})
+		}
+		if n.RunID != n.Stat.RunID {
+			b.Source = failover.SourceRDB // restarted, with a position of its own
+		}
+		v.Bids = append(v.Bids, b)
 	}
 	e := newElection(&v)
 	if len(e.bids) == 0 {
@@ -241,6 +246,11 @@ func (s *Situation) predictElection() Choice {
 		c.Why += "; to continue anyway, " + e.promoteCommand(e.newest())
 	}
 	return c
+}
+
+// wouldBid reports whether n is another node that would bid with a whole copy.
+func (s *Situation) wouldBid(n *failover.NodeView) bool {
+	return n.Name != s.Name && n.Alive && n.Stat.Role == failover.RoleReplica && n.Stat.Whole
 }
 
 // forever is longer than any wait in an election.
@@ -269,6 +279,7 @@ func (s *Situation) resumeMaster() Action {
 		next := *r
 		next.Session = s.Session
 		next.Why = "its agent was restarted"
+		next.Cause = ""
 		next.Addr = s.addr()
 		next.Rev = 0
 		return replaceSession(Action{Kind: WriteRegister, Next: next, Why: next.Why})
@@ -310,9 +321,9 @@ func (s *Situation) follow() Action {
 		return idle(own.Absent())
 	case r.State == failover.Switching, s.Occupant != TheMaster:
 		return idle("")
-	case own.Source != r.Addr && !s.Saved && Alone(v, own):
+	case own.Follows != r.Addr && !s.Saved && Alone(v, own):
 		return Action{Kind: Save, Node: r.Node, Addr: r.Addr}
-	case own.Master || own.Source != r.Addr:
+	case own.Master || own.Follows != r.Addr:
 		return Action{Kind: Replicate, Node: r.Node, Addr: r.Addr}
 	}
 	return idle("")
@@ -323,20 +334,20 @@ func (s *Situation) handleCommand(c *failover.Cmd) (Action, bool) {
 	v := &s.View
 	refuse := func(why string) (Action, bool) { return Action{Kind: Refuse, Why: why}, true }
 	replaces := c.Verb == failover.VerbPromote && c.AcceptLoss && c.To != s.Name
-	replace := func(why string) (Action, bool) {
+	replace := func(why string, cause failover.Cause) (Action, bool) {
 		a, ok := s.electByCommand(why)
 		a.Next.AcceptedLoss = true
-		return a, ok
+		return a.because(cause), ok
 	}
 	switch {
-	case c.Epoch != v.Epoch && strings.HasPrefix(v.Register.Why, "the switch to "):
+	case c.Epoch != v.Epoch && v.Register.Cause == failover.CauseSwitchFailed:
 		return refuse(v.Register.Why)
 	case c.Epoch != v.Epoch:
 		return refuse(fmt.Sprintf("the epoch is %d, not %d", v.Epoch, c.Epoch))
 	case replaces && len(v.CutOff()) > 0:
-		return replace(unreachable)
+		return replace(unreachable, failover.CauseCutOff)
 	case replaces && s.Own.Denied != "":
-		return replace("Redis rejects writes")
+		return replace("Redis rejects writes", "")
 	case c.Verb == failover.VerbPromote:
 		return refuse(s.Name + " is the master and is running; switch changes the master without loss")
 	case c.Verb != failover.VerbSwitch:
@@ -351,7 +362,7 @@ func (s *Situation) handleCommand(c *failover.Cmd) (Action, bool) {
 	case to == nil:
 		return refuse("not fit to be the master: " + why)
 	}
-	return s.switchTo(to.Name, "switch"), true
+	return s.switchTo(to.Name, "switch").because(failover.CauseSwitch), true
 }
 
 func (s *Situation) switchTo(to, why string) Action {
@@ -360,6 +371,7 @@ func (s *Situation) switchTo(to, why string) Action {
 	next.State = failover.Switching
 	next.To = to
 	next.Why = why
+	next.Cause = ""
 	next.Began = s.Now
 	next.Auto = false
 	next.Election = 0
@@ -417,6 +429,7 @@ func (s *Situation) handOver() Action {
 		next.State = failover.Running
 		next.To = ""
 		next.Why = truncateReason(why)
+		next.Cause = failover.CauseSwitchFailed
 		return Action{Kind: WriteRegister, Next: next, Live: []string{s.Session}, Why: why}
 	}
 	to, ok := s.View.Node(r.To)
@@ -424,7 +437,7 @@ func (s *Situation) handOver() Action {
 	case !own.Up || own.Loading:
 		return idle(own.Absent())
 	case !own.Master && (s.Since > handOverLimit || s.SwitchError != ""):
-		return s.startElection("the switch to "+r.To+" was not completed", false)
+		return s.startElection("the switch to "+r.To+" was not completed", false).because(failover.CauseSwitchFailed)
 	case !own.Master:
 		return idleFor(handOverLimit-s.Since, "handed over to "+r.To)
 	case s.SwitchError != "" && own.Ending:
@@ -446,5 +459,5 @@ func (s *Situation) handOver() Action {
 // isLastResort reports whether the master must hand over, and has no better heir than name.
 func (s *Situation) isLastResort(name string) bool {
 	heir, _ := s.heir()
-	return s.View.Register.Why != failover.VerbSwitch && heir != nil && heir.Name == name
+	return s.View.Register.Cause != failover.CauseSwitch && heir != nil && heir.Name == name
 }

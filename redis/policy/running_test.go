@@ -81,6 +81,20 @@ func TestSwitchToLeastLag(t *testing.T) {
 	}
 }
 
+func TestSwitchAvoidsReplicaWithoutMaster(t *testing.T) {
+	for _, stat := range []Stat{{MissedMaster: true}, {NoMaster: true}} {
+		stat.Role, stat.Link = RoleReplica, "up"
+		s := Situation{Name: "a"}
+		s.View.Nodes = []NodeView{
+			{Node: Node{Name: "b", Priority: 200}, Stat: stat, Alive: true},
+			{Node: Node{Name: "c", Priority: 100}, Stat: Stat{Role: RoleReplica, Link: "up", MasterOffset: 500}, Alive: true},
+		}
+		if best, why := s.successor(""); best == nil || best.Name != "c" {
+			t.Errorf("%+v, %s; want c", best, why)
+		}
+	}
+}
+
 // runningGroup returns the situation of a node in a group whose master is a.
 func runningGroup(name string, own Own) Situation {
 	s := Situation{Name: name, Session: "s" + name, Valid: true, SinceAuto: time.Hour, Own: own}
@@ -142,7 +156,7 @@ func TestReplicaLeavesAddress(t *testing.T) {
 		{Stranger, "", Idle},
 		{TheMaster, "", Replicate},
 	} {
-		own := Own{Up: true, ReplID: "r", Source: "h:1", Link: tt.link}
+		own := Own{Up: true, ReplID: "r", Follows: "h:1", Link: tt.link}
 		if tt.link == "" {
 			own = Own{Up: true, ReplID: "r", Fenced: true, Link: "down"}
 		}

@@ -17,7 +17,7 @@ func (w *world) step(a *simAgent) {
 		return
 	}
 	w.tendGate(a)
-	if a.redis.isolated {
+	if !a.hasStore() {
 		w.inspect(a)
 		return
 	}
@@ -25,6 +25,7 @@ func (w *world) step(a *simAgent) {
 	if s == nil || !s.alive {
 		a.session = fmt.Sprintf("s%d", w.id())
 		w.sessions[a.session] = &simSession{alive: true, deadline: w.now + w.ttl()}
+		a.validFrom = w.now
 		a.started = false
 		w.snapshot()
 		return
@@ -32,7 +33,10 @@ func (w *world) step(a *simAgent) {
 	// Without the store, the agents need each other's promises.
 	renews := !w.storeDown || !slices.ContainsFunc(w.agents, func(o *simAgent) bool { return !o.up })
 	if renews && w.chance(80) {
-		s.deadline = w.now + w.ttl() // a heartbeat
+		w.heartbeat(a, s)
+	}
+	if w.now < a.saveEnds {
+		return
 	}
 	if w.chance(70) {
 		a.version += w.rng.IntN(len(w.versions) - a.version)
@@ -96,7 +100,7 @@ func (w *world) inspect(a *simAgent) {
 			r.source == v.Register.Addr && r.offset() >= w.redis[i].offset() && r.replid == w.redis[i].replid {
 			a.syncedRunID = r.runID
 		}
-		a.own.Restarted = a.syncedRunID != r.runID
+		a.own.SetRestarted(a.syncedRunID != r.runID)
 		w.record(a, &v)
 		lostSession := v.Register.Node == a.name && v.Register.Session != a.session
 		if r.ending || lostSession {
@@ -135,16 +139,18 @@ func (w *world) register(a *simAgent) {
 func (w *world) publish(a *simAgent) {
 	own := &a.own
 	s := Stat{Role: RoleDown, Link: own.Link}
-	if own.Up {
+	if own.Up && !own.Loading {
 		s = Stat{Role: RoleReplica, ReplID: own.ReplID, Link: own.Link, RunID: own.RunID, Whole: !own.Partial, Offset: own.Offset}
 	}
 	if own.Master {
 		s.Role, s.Whole = RoleMaster, false
 	}
-	if v := w.view(a.version); w.misses(a, &v) {
-		s.NoMaster = true
+	if v := w.view(a.version); a.silentFor > 0 && a.askedEpoch == v.Epoch {
+		s.MissedMaster = true
+		s.NoMaster = NoMaster(v.Conf, ms(a.silentFor), w.validFor(a))
 		s.Epoch = v.Epoch
 	}
+	s.Loading = own.Loading
 	s.Slow = own.Slow
 	s.Stalled = a.dir.stalled()
 	if !own.Master && own.Denied != "" || s.Stalled {
@@ -156,7 +162,11 @@ func (w *world) publish(a *simAgent) {
 		return
 	}
 	a.stat = s
-	w.write(nil, func(set func(string, []byte), _ func(string)) { set(Paths("g").Stat(a.name), s.Encode()) })
+	w.writeStat(a)
+}
+
+func (w *world) writeStat(a *simAgent) {
+	w.write(nil, func(set func(string, []byte), _ func(string)) { set(Paths("g").Stat(a.name), a.stat.Encode()) })
 }
 
 func (w *world) situation(a *simAgent) Situation {
@@ -172,9 +182,9 @@ func (w *world) situation(a *simAgent) Situation {
 	if a.bidSince < 0 && len(v.Bids) > 0 && v.Register.State == Electing {
 		a.bidSince = w.now
 	}
-	ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 	s := Situation{
 		View: v, Name: a.name, Session: a.session, Valid: w.now < w.sessions[a.session].deadline, Own: a.own,
+		ValidFor: w.validFor(a), Hold: v.Register.Writable() && w.now < a.promisedUntil,
 		Since: ms(w.now - a.since), SinceBid: -1, SinceAuto: time.Hour, Saved: a.saved == v.Epoch,
 		OldShut: a.oldShut, OldAsked: a.asked == v.Epoch, Leaving: a.leaving, Now: int64(w.now), Occupant: a.occupant,
 	}
@@ -195,14 +205,14 @@ func (w *world) situation(a *simAgent) Situation {
 	return s
 }
 
-// witness simulates witness.run in package agent.
+// witness simulates the occupant of witness.run in package agent.
 func (w *world) witness(a *simAgent, v *View) {
 	r := &v.Register
 	if !r.Writable() || r.Node == a.name {
 		return
 	}
 	switch m := w.agent(r.Node).redis; {
-	case !m.up || m.blocked:
+	case !m.up || !a.redis.reaches(m):
 		a.occupant = Nobody
 	case m.hung:
 	case fmt.Sprint(m.runID) == r.RunID:
@@ -266,7 +276,7 @@ func (w *world) act(a *simAgent) {
 		w.bid(a, &s)
 	case Promote:
 		r.shut = true
-		if a.own.Restarted && !r.master {
+		if a.own.Source.Restarted() && !r.master {
 			w.fenceOthers(r, &s.View)
 		}
 		w.promote(r)
@@ -299,6 +309,12 @@ func (w *world) act(a *simAgent) {
 		w.inspect(a)
 	case Save:
 		if !w.hasMaster(&s.View) {
+			return
+		}
+		if w.saveTakes > 0 && a.saveEnds == 0 {
+			a.saveEnds = w.now + w.saveTakes
+			a.stat.Saving = true
+			w.writeStat(a)
 			return
 		}
 		w.judgeSave(a, &s.View)

@@ -151,7 +151,7 @@ func (w *world) tendData(r *simRedis, d int) {
 	if !r.up || r.hung {
 		return
 	}
-	if r.master && !r.ending {
+	if r.master && !r.ending && w.now >= r.pausedUntil {
 		if w.chance(2) {
 			w.execute(r, w.newEntry(opPing))
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	. "github.com/doozer-store/doozer/client/failover"
 	. "github.com/doozer-store/doozer/redis/policy"
 	"github.com/doozer-store/doozer/redis/position"
 )
@@ -72,13 +71,6 @@ func (w *world) checkStall(s Situation, act Action) {
 	if Decide(s).Kind != CloseGate {
 		w.fail = cmp.Or(w.fail, s.Name+" closes its gate because of a slow command")
 	}
-}
-
-// misses reports whether the master in v does not answer the agent a of another node.
-func (w *world) misses(a *simAgent, v *View) bool {
-	return slices.ContainsFunc(w.redis, func(m *simRedis) bool {
-		return m != a.redis && m.addr == v.Register.Addr && (m.blocked || m.slow)
-	})
 }
 
 // shutDownAll shuts down the hosts of a healthy group in a random order while clients write,

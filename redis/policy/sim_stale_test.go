@@ -46,7 +46,7 @@ func (w *world) checkOld(master *simAgent, has map[entry]bool, chosen bool) {
 // at the master's position.
 func (w *world) raiseFloor(a *simAgent, final bool) bool {
 	r := a.redis
-	if !a.up || a.paused || !r.up || r.hung || !r.master || r.isolated {
+	if !a.up || a.paused || !r.up || r.hung || !r.master || !a.hasStore() {
 		return false
 	}
 	if reg := &w.current; !reg.Writable() || reg.RunID != fmt.Sprint(r.runID) || reg.ReplID != r.replid {
@@ -71,7 +71,8 @@ func (w *world) raiseFloor(a *simAgent, final bool) bool {
 	if w.storeDown {
 		a.keptFloor = floor
 	}
-	w.floorLog = slices.Clone(r.log[:r.base+int(floor.Offset)])
+	// A master that is confirmed after a restore keeps its history, and starts above its old floor.
+	w.floorLog = slices.Clone(r.log[:r.base+int(max(floor.Offset, w.current.StartOffset))])
 	w.publishFloor(a, floor)
 	return floor == now
 }

@@ -262,7 +262,7 @@ func (w *world) restart(r *simRedis) {
 // expire ends the sessions whose deadlines have passed. Their owners no longer rely
 // on them.
 func (w *world) expire() {
-	if w.storeDown {
+	if w.storeDown || w.now < w.watchedFrom || !slices.ContainsFunc(w.agents, (*simAgent).hasStore) {
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(w.sessions)) {

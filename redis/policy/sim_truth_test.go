@@ -89,7 +89,7 @@ type simPast struct {
 func (w *world) watch(a *simAgent) {
 	r := a.redis
 	switch {
-	case a.own.Restarted || !r.master && !r.linked:
+	case a.own.Source.Restarted() || !r.master && !r.linked:
 	case r.history != r.replid || r.rewriteEnds != 0 || r.damaged:
 		r.simPast = simPast{history: r.replid, seenAt: w.now, promoted: r.promoted && r.master}
 	default:
@@ -106,19 +106,24 @@ func (w *world) watch(a *simAgent) {
 // fromFile reports whether a server has only the data of its append-only file.
 func (r *simRedis) fromFile() bool { return r.aof && !r.attached && !r.led }
 
+// dataHistory returns the history that the data of a server is from. A process that has loaded an
+// append-only file has a new replid.
+func (r *simRedis) dataHistory() string {
+	if r.fromFile() {
+		return r.history
+	}
+	return r.replid
+}
+
 // isRecent reports whether r has followed the last master up to the floor. That master's own
 // file counts whole, and a replica's as far as its agent can know.
 func (w *world) isRecent(r *simRedis) bool {
 	log := r.log
-	history := r.replid
-	if r.fromFile() {
-		history = r.history
-		if r != w.agent(w.current.Prev).redis {
-			log = log[:min(r.known, len(log))]
-		}
+	if r.fromFile() && r != w.agent(w.current.Prev).redis {
+		log = log[:min(r.known, len(log))]
 	}
 	hasFloor := len(log) >= len(w.floorLog) && slices.Equal(log[:len(w.floorLog)], w.floorLog)
-	return hasFloor && !r.partial && history == w.current.ReplID
+	return hasFloor && !r.partial && r.dataHistory() == w.current.ReplID
 }
 
 // holds reports whether the servers of an election are in a situation.
@@ -134,7 +139,10 @@ func (w *world) holds(why reason, servers []*simRedis) bool {
 	case badDisk:
 		return !some(func(r *simRedis) bool { return !w.badDisks[r] && w.isRecent(r) })
 	case bypassed:
-		return some(func(r *simRedis) bool { return r.promoted || !r.fromFile() && len(r.log) > 0 && !w.histories[r.replid] })
+		return some(func(r *simRedis) bool {
+			id := r.dataHistory()
+			return r.promoted || len(r.log) > 0 && id != "" && !w.histories[id]
+		})
 	case syncMode:
 		return w.conf.Sync > 0 && (len(servers) < len(w.redis) || some(func(r *simRedis) bool { return r.mayLackWrites }))
 	}
@@ -260,7 +268,7 @@ func (w *world) judgeOverwrite(r, m *simRedis) {
 		return
 	}
 	for _, e := range onlyIn(r, m) {
-		if !w.saved[e] {
+		if !w.saved[e] && w.lacks(m, e) {
 			w.report(lostUnsaved, "%s loses write %d, which %s lacks", r.addr, e, m.addr)
 			return
 		}

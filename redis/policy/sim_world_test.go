@@ -33,6 +33,8 @@ type simRedis struct {
 	slow            bool // it is hung only for the time of a slow command
 	blocked         bool // other hosts can't reach its port
 	isolated        bool // its host is cut off from all others, and from the store
+	loading         bool // it is loading its data
+	pausedUntil     int  // writes wait until then
 	runID           int
 	master, fenced  bool
 	source          string
@@ -75,6 +77,7 @@ type simSession struct {
 
 // simAgent is one agent.
 type simAgent struct {
+	simContact
 	name                         string
 	redis                        *simRedis
 	up, paused                   bool
@@ -84,6 +87,7 @@ type simAgent struct {
 	seenEpoch                    int64
 	since, bidSince              int
 	saved, asked                 int64
+	saveEnds                     int // the end of a save that keeps its loop busy
 	failed                       int64
 	failReason                   string
 	oldShut                      bool
@@ -127,6 +131,8 @@ type world struct {
 	load     simLoad
 
 	electingAt, decidedAt int // the start and the end of the last election
+	watchedFrom           int // no session ends before this time
+	saveTakes             int // the duration of a save
 
 	found     map[finding]bool
 	allowed   []finding
@@ -207,9 +213,10 @@ func (r *simRedis) offset() int64 {
 func (r *simRedis) own() Own {
 	return Own{
 		Up:      true,
+		Loading: r.loading,
 		RunID:   fmt.Sprint(r.runID),
 		Master:  r.master,
-		Source:  r.source,
+		Follows: r.source,
 		Fenced:  r.fenced && !r.master,
 		Log:     r.aof,
 		Backlog: r.backlog,
@@ -282,6 +289,7 @@ func (w *world) tick(d int) {
 		a.dir.tend()
 		w.raiseFloor(a, false)
 		w.tendGate(a)
+		w.tendContact(a)
 		w.replicas(a.redis)
 	}
 	for _, a := range w.agents {
@@ -315,7 +323,7 @@ func (w *world) replicate(r *simRedis) {
 		return
 	}
 	m := w.redis[i]
-	reachable := m.up && !m.hung && !r.cut && !m.blocked
+	reachable := m.up && !m.hung && !r.cut && r.reaches(m)
 	switch {
 	case !reachable || !m.master && !m.linked:
 		r.linked = false
@@ -375,7 +383,7 @@ func (w *world) copyAll(r, m *simRedis) bool {
 // client tries to write to a random server.
 func (w *world) client() {
 	a := w.agents[w.rng.IntN(len(w.agents))]
-	if w.idle || !w.acceptsWrites(a) {
+	if w.idle || w.now < a.redis.pausedUntil || !w.acceptsWrites(a) {
 		return
 	}
 	id := w.newWrite(a.redis)

@@ -24,28 +24,29 @@ type Own struct {
 
 	RunID   string
 	Loading bool
-	// Master reports that Redis is a master. Otherwise Source is the host:port of
+	// Killed reports that the process is Dead because this agent has killed it.
+	Killed bool
+	// Master reports that Redis is a master. Otherwise Follows is the host:port of
 	// its master, and Fenced reports that no server can listen there, so that the
 	// data does not change.
-	Master bool
-	Source string
-	Fenced bool
+	Master  bool
+	Follows string
+	Fenced  bool
 	// Backlog reports that Redis keeps a backlog from which replicas can resume.
 	Backlog         bool
 	Link            string
 	ReplID, ReplID2 string
 	Offset, Second  int64
-	Restarted       bool
-	Partial         bool
 	Keys            int64
-	// Live has the same meaning as in a Bid.
-	Live bool
-	// Log, HeldID and HeldOffset have the same meaning as in a Bid. Held
-	// reports that the previous process had no other data than the history HeldID.
-	Log        bool
-	HeldID     string
-	HeldOffset int64
-	Held       bool
+	// Log reports that Redis writes an append-only file.
+	Log bool
+	// These fields become those of its Bid.
+	Source        failover.Source
+	Live, Partial bool
+	HeldID        string
+	HeldOffset    int64
+	// Held reports that the previous process had no other data than the history HeldID.
+	Held bool
 	// Final reports that the previous process was a master, and accepted no write after
 	// HeldOffset.
 	Final bool
@@ -65,6 +66,22 @@ type Own struct {
 	Silent string
 }
 
+// SetRestarted sets Source to what Redis itself shows. The agent's record may tell more about an
+// append-only file.
+func (o *Own) SetRestarted(restarted bool) {
+	switch {
+	case !restarted:
+		o.Source = failover.SourceMemory
+	case o.Log:
+		o.Source = failover.SourceUncheckedFile
+	default:
+		o.Source = failover.SourceRDB
+	}
+}
+
+// killed is the reason for a failover after the agent has killed its Redis.
+const killed = "Redis did not respond, so its agent killed it"
+
 // Absent explains why a Redis can't take part.
 func (o *Own) Absent() string {
 	switch {
@@ -72,6 +89,8 @@ func (o *Own) Absent() string {
 		return "Redis is loading its data"
 	case o.Up:
 		return o.Problem
+	case o.Killed:
+		return killed
 	case o.Dead:
 		return "the Redis process has exited"
 	case o.Silent != "":
@@ -99,7 +118,9 @@ type Situation struct {
 	// other agents have promised to hold no election.
 	Session string
 	Valid   bool
-	Own     Own
+	// ValidFor is the time for which the session itself has been valid without a break.
+	ValidFor time.Duration
+	Own      Own
 	// Occupant is the last finding of a replica's agent at the master's address.
 	Occupant Occupant
 	// HasLeft reports that the agent has taken this process off that address, and has not sent it

@@ -3,6 +3,7 @@ package policy
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -41,7 +42,7 @@ func (s *Situation) successor(name string) (best *failover.NodeView, why string)
 // switch fails if its target can't catch up.
 func compareSuccessors(v *failover.View, a, b *failover.NodeView) int {
 	return cmp.Or(
-		cmp.Compare(lagBytes(&a.Stat), lagBytes(&b.Stat)),
+		cmp.Compare(mostLag(&a.Stat), mostLag(&b.Stat)),
 		cmp.Compare(b.Priority, a.Priority),
 		compareVersions(v, a.Name, b.Name),
 	)
@@ -131,7 +132,15 @@ func CanFailOver(v *failover.View) (ok bool, why string) {
 func tooFarBehind(v *failover.View, s *failover.Stat) bool {
 	tooOld := v.Conf.MaxLagS > 0 && s.LagMs > 1000*v.Conf.MaxLagS
 	tooMuch := v.Conf.MaxLagBytes > 0 && lagBytes(s) > v.Conf.MaxLagBytes
-	return lagBytes(s) > 0 && (tooOld || tooMuch)
+	return mostLag(s) > 0 && (tooOld || tooMuch)
+}
+
+// mostLag is like lagBytes, but a replica that can't reach the master may lack any amount.
+func mostLag(s *failover.Stat) int64 {
+	if s.MissedMaster || s.NoMaster {
+		return math.MaxInt64
+	}
+	return lagBytes(s)
 }
 
 // lagBytes returns the number of bytes that a replica lacked when its agent compared it with the

@@ -68,11 +68,11 @@ func TestUnsoundSuccessor(t *testing.T) {
 }
 
 func TestTargetDropsWritesDuringASwitch(t *testing.T) {
-	for unsound, why := range map[string]string{"bc": VerbSwitch, "b": "the agent of a is stopping"} {
+	for unsound, cause := range map[string]Cause{"bc": CauseSwitch, "b": ""} {
 		s := withUnsound(unsound)
-		s.View.Register = s.switchTo("b", why).Next
+		s.View.Register = s.switchTo("b", "").because(cause).Next
 		if act := Decide(s); act.Next.State != Running {
-			t.Errorf("%s: %s", why, act.Kind)
+			t.Errorf("cause %q: %s", cause, act.Kind)
 		}
 	}
 }
@@ -125,7 +125,7 @@ func TestUnsoundBidAfterAStepDown(t *testing.T) {
 		s := withUnsound("b")
 		v := &s.View
 		v.Conf.TTLms = 5000
-		v.Register = s.startElection(unreachable, true).Next
+		v.Register = s.stepDown().Next
 		v.Bids = tt.bids
 		wait := Elect(v, v.Conf.Bid(), v.Conf.Bid()).Wait
 		s.Since = v.Conf.Bid() + wait

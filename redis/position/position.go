@@ -101,8 +101,7 @@ type Recorder struct {
 	received int64
 	copied   bool // Redis is rewriting its file, perhaps because of a full copy
 
-	verdict verdict // of the last Recall
-	gain    gain
+	gain gain
 }
 
 // Open returns the Recorder of a node.
@@ -208,7 +207,7 @@ func (r *Recorder) next(v *failover.View, o *policy.Own, in Info) Record {
 		p := r.last
 		p.Old = p.Old || p.vouches()
 		return p
-	case o.Restarted || o.Loading || !o.Master && o.Link != "up":
+	case o.Source.Restarted() || o.Loading || !o.Master && o.Link != "up":
 		return r.last
 	case !o.Log && r.last.ReplID == "":
 		return r.last
@@ -242,7 +241,7 @@ func (r *Recorder) current(v *failover.View, o *policy.Own, in Info) Record {
 		return p
 	}
 	old, _ := v.Node(cmp.Or(reg.Node, reg.Prev))
-	followsOld := !o.Master && o.Source == old.Addr
+	followsOld := !o.Master && o.Follows == old.Addr
 	awaitsGate := o.Master && !in.Ungated && (r.last.Replica || reg.To == r.node)
 	switch {
 	case r.last.Final && !o.Master && r.size.synced >= r.last.Size:

@@ -62,7 +62,7 @@ func (m *master) look(d time.Duration) Record {
 // restart returns the bid of the next process, whose file has the given size.
 func (m *master) restart(size int64) failover.Bid {
 	r := Open("a", &m.dir)
-	own := policy.Own{RunID: "2", Restarted: true, Log: true, Keys: 1}
+	own := policy.Own{RunID: "2", Source: failover.SourceUncheckedFile, Log: true, Keys: 1}
 	r.Recall(&own, Info{Size: size}, nil)
 	return r.Bid(&m.view, &own)
 }
@@ -75,8 +75,8 @@ func TestSmallerFileIsRecordedAtOnce(t *testing.T) {
 	}
 }
 
-func TestShortFileIsOldForReleasedAgents(t *testing.T) {
-	if b := newMaster().restart(499); !b.Short || !b.Old {
+func TestShortFile(t *testing.T) {
+	if b := newMaster().restart(499); b.Source != failover.SourceCutFile {
 		t.Errorf("the bid of a shortened file is %+v", b)
 	}
 }
@@ -89,7 +89,7 @@ func TestFailingFile(t *testing.T) {
 	next := policy.Own{ReplID: "y", Second: 201}
 	m.HandedOver(&m.own, &next, m.in.At)
 	m.Demoted(&m.own, m.in)
-	if b := m.restart(500); !b.Old || b.HeldID != "x" || b.HeldOffset != 100 {
+	if b := m.restart(500); b.Source != failover.SourceFailedFile || b.HeldID != "x" || b.HeldOffset != 100 {
 		t.Errorf("while Redis can't write its file, the bid is %+v", b)
 	}
 	m.in.Failing = false

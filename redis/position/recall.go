@@ -35,18 +35,37 @@ type ReadFile func(from, to int64) ([]byte, error)
 // Recall sets the fields of a restarted Redis that describe the data of its previous process.
 func (r *Recorder) Recall(o *policy.Own, in Info, read ReadFile) {
 	r.seq = in.Seq
-	r.verdict = r.judge(o, in, read)
-	if r.verdict == fileUnknown || r.verdict == fileShort {
+	v := r.judge(o, in, read)
+	if v == fileUnknown {
+		return
+	}
+	o.Source = v.source(r.last.Old)
+	if v == fileShort {
 		return
 	}
 	o.HeldID = r.last.ReplID
 	o.HeldOffset = r.last.Offset
-	o.Final = r.verdict == fileFinal
+	o.Final = v == fileFinal
 	o.Held = r.last.Replica || o.Final && in.Size == r.gain.size
 }
 
+// source returns the source of a file that the record describes. old is Record.Old.
+func (v verdict) source(old bool) failover.Source {
+	switch {
+	case v == fileShort:
+		return failover.SourceCutFile
+	case v == fileUnsized && old:
+		return failover.SourceOlderFile
+	case v == fileUnsized:
+		return failover.SourceUncheckedFile
+	case old:
+		return failover.SourceFailedFile
+	}
+	return failover.SourceWholeFile
+}
+
 func (r *Recorder) judge(o *policy.Own, in Info, read ReadFile) verdict {
-	if !o.Restarted || !o.Log || o.Loading || r.last.RunID == o.RunID {
+	if !o.Source.AppendOnly() || o.Loading || r.last.RunID == o.RunID {
 		return fileUnknown
 	}
 	least := r.last.Size
@@ -96,21 +115,11 @@ func countExpired(read ReadFile, from, to int64) (n int64, ok bool) {
 func (r *Recorder) Bid(v *failover.View, o *policy.Own) failover.Bid {
 	b := failover.Bid{
 		Node: r.node, RunID: o.RunID, ReplID: o.ReplID, Offset: o.Offset, ReplID2: o.ReplID2, Second: o.Second,
-		Restarted: o.Restarted, Partial: o.Partial, Master: o.Master, Keys: o.Keys,
-		Live: o.Live || o.RunID == v.Register.PrevRunID, Log: o.Log, HeldID: o.HeldID, HeldOffset: o.HeldOffset,
+		Source: o.Source, Partial: o.Partial, Master: o.Master, Keys: o.Keys,
+		Live: o.Live || o.RunID == v.Register.PrevRunID, HeldID: o.HeldID, HeldOffset: o.HeldOffset,
 	}
-	switch r.verdict {
-	case fileShort:
-		b.Short = true
-		b.Old = true // a short file is not the master's whole file: see election.lastLog
-	case fileIntact:
-		b.Intact = true
-	case fileFinal:
-		b.Intact = true
+	if o.Final {
 		b.Expired = r.gain.expired
-	}
-	if r.verdict != fileUnknown && r.last.Old {
-		b.Old = true
 	}
 	if b.HeldID != "" {
 		b.HeldRole = r.last.role()

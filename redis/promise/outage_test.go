@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,6 +26,8 @@ type member struct {
 	s    *session.Session
 	f    *failover.Follower
 	peer *Peer
+	// cut makes requests for promises hang, and rebooted gives the agent another session.
+	cut, rebooted atomic.Bool
 }
 
 // members are the agents of a group with the master m, by name. They are also the
@@ -32,6 +35,10 @@ type member struct {
 type members map[string]*member
 
 func (g members) RoundTrip(r *http.Request) (*http.Response, error) {
+	if g["m"].cut.Load() {
+		<-r.Context().Done()
+		return nil, r.Context().Err()
+	}
 	w := httptest.NewRecorder()
 	Handler(func(string) *Peer { return g[r.URL.Host].peer }).ServeHTTP(w, r)
 	return w.Result(), nil
@@ -78,7 +85,12 @@ func startMembers(t *testing.T, st *fakestore.Store, failsafe bool) members {
 		a.peer = New(Config{
 			Store: a.st, Follower: a.f, Group: "g", Name: name, Logger: slog.New(slog.DiscardHandler),
 			TTL: conf.TTL(), IsMaster: func() bool { return false }, Floor: func(h failover.Held) failover.Held { return h },
-			SessionLeft: func(string) time.Duration { return max(0, life.Deadline()-a.s.Now()) },
+			Session: func() (string, time.Duration) {
+				if a.rebooted.Load() {
+					return "new", 0
+				}
+				return life.ID(), max(0, life.Deadline()-a.s.Now())
+			},
 		})
 		a.peer.received.transport = g
 	}
@@ -167,6 +179,58 @@ func TestMasterWithoutStore(t *testing.T) {
 		defer g["m"].st.Heal()
 		if _, err := g.watch(t.Context(), 3*ttl); err == nil {
 			t.Error("no agent may replace the master")
+		}
+	})
+}
+
+// After a cut of half the TTL, promises keep the gate open until the master has found the store.
+func TestShortCut(t *testing.T) {
+	const steps = 24
+	for i := range time.Duration(steps) {
+		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+			g := startMembers(t, st, true)
+			m := g["m"]
+			ttl := m.s.TTL()
+			time.Sleep(3*ttl + timing.Of(ttl).Interval*i/steps)
+			m.st.Cut()
+			m.cut.Store(true)
+			time.AfterFunc(ttl/2, func() { m.cut.Store(false) })
+			time.AfterFunc(ttl/2+time.Second, m.st.Heal)
+			if open, err := g.watch(t.Context(), 2*ttl); err != nil || !open {
+				t.Errorf("step %d: %v; the gate stayed open: %v", i, err, open)
+			}
+		})
+	}
+}
+
+func TestHurry(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		m := startMembers(t, st, true)["m"]
+		time.Sleep(3 * m.s.TTL())
+		epoch := m.peer.cfg.Follower.View().Epoch
+		if m.peer.Protects(epoch) {
+			t.Error("a master with a working store has promises")
+		}
+		m.peer.Hurry()
+		time.Sleep(retryAfter)
+		if !m.peer.Protects(epoch) {
+			t.Error("after Hurry, it has none")
+		}
+	})
+}
+
+// After a reboot, the new agent asks for no promises for the session of the old one.
+func TestNoPromiseForPreviousAgent(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		g := startMembers(t, st, true)
+		m := g["m"]
+		ttl := m.s.TTL()
+		time.Sleep(3 * ttl)
+		m.rebooted.Store(true)
+		m.st.Cut()
+		defer m.st.Heal()
+		if _, err := g.watch(t.Context(), ttl+ttl/4); err == nil {
+			t.Error("after a TTL, no agent may replace the master")
 		}
 	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 const (
@@ -18,6 +19,9 @@ const (
 	callLimit = 3 * time.Second
 	// requestLimit bounds one request for a promise.
 	requestLimit = 500 * time.Millisecond
+	// retryAfter is the pause after a failed request while the gate is still open. After a short
+	// cut, the session may have less than a second left.
+	retryAfter = 50 * time.Millisecond
 	// checkEvery is the interval at which an agent that needs no promises checks
 	// whether that has changed.
 	checkEvery = 500 * time.Millisecond
@@ -47,9 +51,9 @@ type Config struct {
 	// is nil if these ports don't use TLS.
 	SentinelTLS *tls.Config
 	Logger      *slog.Logger
-	// SessionLeft returns how long the session with the given id remains valid
+	// Session returns the agent's latest session, and how long that remains valid
 	// without another heartbeat.
-	SessionLeft func(id string) time.Duration
+	Session func() (id string, left time.Duration)
 	// TTL is the TTL of the agent's sessions.
 	TTL time.Duration
 	// IsMaster reports whether the agent's Redis is a master. If an operator has
@@ -75,6 +79,7 @@ func New(cfg Config) *Peer {
 	p := &Peer{cfg: cfg}
 	p.secret.cfg = &p.cfg
 	p.received.cfg, p.received.secret = &p.cfg, &p.secret
+	p.received.hurry = make(chan struct{}, 1)
 	v := cfg.Follower.View()
 	p.resume(&v)
 	return p
@@ -94,6 +99,10 @@ func (p *Peer) Close() { p.given.close() }
 // Protects reports whether this agent's master may accept writes in an epoch
 // because all other agents promise not to replace it.
 func (p *Peer) Protects(epoch int64) bool { return p.received.valid(epoch) }
+
+// Hurry makes the agent of a master request promises now, although its session is still valid for
+// some time. It does not wait for them.
+func (p *Peer) Hurry() { sleep.Wake(p.received.hurry) }
 
 // Held reports whether this agent is bound by a promise.
 func (p *Peer) Held() bool { return p.given.held() }

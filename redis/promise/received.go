@@ -17,6 +17,7 @@ import (
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 	"github.com/doozer-store/doozer/internal/sys/wait"
+	"github.com/doozer-store/doozer/redis/policy"
 	"github.com/doozer-store/doozer/redis/replica"
 )
 
@@ -27,6 +28,7 @@ type received struct {
 	secret *secret
 	// transport is nil except in tests.
 	transport http.RoundTripper
+	hurry     chan struct{} // see Peer.Hurry
 
 	mu    sync.Mutex // guards the fields below
 	epoch int64
@@ -70,6 +72,7 @@ func (s *received) problem() string {
 func (s *received) run(ctx context.Context) {
 	web := &http.Client{Transport: s.transport, Timeout: requestLimit}
 	defer web.CloseIdleConnections()
+	hurried := false
 	for ctx.Err() == nil {
 		s.mu.Lock()
 		resets := s.resets
@@ -77,17 +80,19 @@ func (s *received) run(ctx context.Context) {
 		v := s.cfg.Follower.View()
 		// The group's TTL may have been lowered. Asking for less only shortens the promise.
 		ttl := min(s.cfg.TTL, v.Conf.TTL())
-		if !v.Conf.Failsafe || v.Register.State != failover.Running || v.Register.Node != s.cfg.Name {
+		id, left := s.cfg.Session()
+		if !policy.AsksForPromises(&policy.Situation{View: v, Name: s.cfg.Name, Session: id}) {
 			s.report(nil)
 			_ = sleep.For(ctx, checkEvery)
 			continue
 		}
 		// A heartbeat every third of the TTL keeps a session valid for longer.
 		enough := ttl * 3 / 8
-		left := s.cfg.SessionLeft(v.Register.Session)
 		switch {
-		case left < enough:
+		case left < enough || hurried:
+			hurried = false
 			asked := time.Now()
+			pause := ttl / 6
 			if s.requestAll(ctx, web, &v, ttl) == nil {
 				s.mu.Lock()
 				if s.resets == resets {
@@ -95,8 +100,10 @@ func (s *received) run(ctx context.Context) {
 					s.until = asked.Add(ttl - ttl/5)
 				}
 				s.mu.Unlock()
+			} else if left > 0 || s.valid(v.Epoch) {
+				pause = retryAfter
 			}
-			_ = sleep.For(ctx, ttl/6)
+			_ = sleep.For(ctx, pause)
 			continue
 		case time.Since(s.rehearsed) >= rehearseEvery:
 			s.reset() // a rehearsal need not renew the earlier promises
@@ -104,7 +111,12 @@ func (s *received) run(ctx context.Context) {
 			s.rehearsed = time.Now()
 			s.report(err)
 		}
-		_ = sleep.For(ctx, min(max(left-enough, ttl/20), rehearseEvery))
+		select {
+		case <-s.hurry:
+			hurried = true
+		case <-time.After(min(max(left-enough, ttl/20), rehearseEvery)):
+		case <-ctx.Done():
+		}
 	}
 }
 

@@ -39,14 +39,20 @@ type agents struct {
 	dial bool
 }
 
-// startDoozer starts three doozer nodes and three Redis servers with an agent each,
+// startDoozer starts three doozer nodes and the Redis servers with an agent each,
 // with the settings of the fault. If dial is true, clients use redisdial instead of
 // the agents' Sentinel ports.
 func startDoozer(t *testing.T, n *network, f fault, dial bool) *group {
 	t.Helper()
 	bins := programs.Dir(t)
-	s := &agents{t: t, hosts: newHosts(t, n, redistest.Fence), dial: dial, fuse: filepath.Join(t.TempDir(), "fuse")}
-	g := &group{t: t, net: n, hosts: s.hosts, system: s, store: startStore(t, n, f.keys)}
+	s := &agents{t: t, dial: dial, fuse: filepath.Join(t.TempDir(), "fuse")}
+	g := &group{t: t, net: n, system: s}
+	if f.tls {
+		g.cert = redistest.Certify(t)
+	}
+	s.hosts = newHosts(t, n, f.settings().Nodes, g.cert, redistest.Fence)
+	g.hosts = s.hosts
+	g.store = startStore(t, n, f.keys)
 	s.store = g.store.Client()
 	if _, err := failover.Init(t.Context(), s.store, groupName, f.settings()); err != nil {
 		t.Fatal(err)
@@ -68,9 +74,12 @@ func startDoozer(t *testing.T, n *network, f fault, dial bool) *group {
 			f.equip(h)
 		}
 		args := []string{
-			"-a", uri, "redis", "agent", "--group", groupName, "--name", h.name, "--redis", h.redis.Addr, "--announce", h.front,
+			"-a", uri, "redis", "agent", "--group", groupName, "--name", h.name, "--redis", h.addr, "--announce", h.front,
 			"--dir", h.dir, "--sentinel", port, "--announce-sentinel", front,
 			"--web", web, "--announce-web", n.front(h.name, web),
+		}
+		if c := g.cert; c != nil {
+			args = append(args, "--tls", "--tls-ca", c.CertFile, "--sentinel-tls-cert", c.CertFile, "--sentinel-tls-key", c.KeyFile)
 		}
 		if f.die != "" {
 			h.agent = os.Args[0]

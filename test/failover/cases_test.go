@@ -28,6 +28,11 @@ type fault struct {
 	// lingers means that the old master may accept writes for a while. The fault lasts
 	// until it has stopped.
 	lingers bool
+	// misleads means that clients may stay with the old master until the fault ends. They
+	// still reach its Sentinel, which doesn't learn of the failover.
+	misleads bool
+	// tls makes Redis, the agents and the client that follows the master use TLS.
+	tls bool
 	// conf changes doozer's settings of the group.
 	conf func(*failover.Conf)
 	// keys means that the store has keys, and that the agents' key has minimal
@@ -58,7 +63,8 @@ func (f fault) settings() failover.Conf {
 // needs returns the kind of group for the fault. One group can run all faults of a
 // kind.
 func (f fault) needs() string {
-	return fmt.Sprintf("mortal agents: %v, keys: %v, other programs: %v, conf: %s", f.die != "", f.keys, f.equip != nil, f.settings().Encode())
+	return fmt.Sprintf("mortal agents: %v, keys: %v, TLS: %v, other programs: %v, conf: %s",
+		f.die != "", f.keys, f.tls, f.equip != nil, f.settings().Encode())
 }
 
 // faults returns all kinds of faults in the order of a report.
@@ -103,6 +109,12 @@ func faults() []fault {
 			heal: func(t *trial) { t.net.heal() },
 		},
 		{
+			name: "cut-replicas", what: "the master's host disconnected only from the replicas' hosts until after the failover",
+			alone: true, misleads: true,
+			harm: func(t *trial) { t.separate(t.old) },
+			heal: func(t *trial) { t.net.heal() },
+		},
+		{
 			name: "cut-store", what: "the master's host disconnected only from doozer until after the failover", doozer: true,
 			harm: func(t *trial) { t.net.disconnect(t.old.name, t.store.hosts...) },
 			heal: func(t *trial) { t.net.heal() },
@@ -128,6 +140,12 @@ func faults() []fault {
 		},
 	}
 	return slices.Concat(all, doubleFaults(), savingFaults(), dyingFaults(), waitFaults(), outageFaults(), apartFaults())
+}
+
+// faultNamed returns one of faults.
+func faultNamed(name string) fault {
+	all := faults()
+	return all[slices.IndexFunc(all, func(f fault) bool { return f.name == name })]
 }
 
 // doubleFaults cut off the master's host while its agent fails, so that no agent can make

@@ -70,11 +70,16 @@ func startSystem(t *testing.T, system string, f fault) *group {
 		g.backup = system == "doozer=backup"
 		return g
 	}
+	var conf []string
+	down, limitsLag := strings.CutSuffix(down, "+lag")
+	if limitsLag {
+		conf = []string{"min-replicas-to-write 1", "min-replicas-max-lag 1"}
+	}
 	after, err := time.ParseDuration(down)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return startSentinel(t, newNetwork(t), after)
+	return startSentinel(t, newNetwork(t), after, conf...)
 }
 
 // comparison has the results of all trials.

@@ -8,6 +8,8 @@
 //   - short_test.go injects each kind of fault into a group once or a few times. No
 //     write that the system promised to keep may be lost, and no two servers may accept
 //     writes for longer than the gate's bound. Times are logged but not checked.
+//   - cuts_linux_test.go cuts the network of groups with the default settings. It limits the
+//     time in which lost writes are acknowledged, and runs job queues through short cuts.
 //   - stale_test.go leaves servers or doozer with old data. Here and in short_test.go,
 //     no write older than max_lag_s may be lost unless an operator decides so.
 //   - stalls_linux_test.go freezes real filesystems, and blocks the agents' logs.
@@ -25,7 +27,7 @@
 //
 // # Harness
 //
-// A group is three hosts. Each has a Redis server and its guard, which is an agent of
+// A group is three hosts, or five. Each has a Redis server and its guard, which is an agent of
 // doozer (startDoozer) or a Redis Sentinel (startSentinel). A network has links to the
 // servers, which identify the host of each client, so a host can be disconnected from
 // some hosts but not from others. group.run runs one trial of a fault: it writes data,

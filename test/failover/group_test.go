@@ -16,15 +16,18 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/redis/redistest"
 )
 
-// hosts is the number of hosts in a group.
+// hosts is the usual number of hosts in a group.
 const hosts = 3
 
-// host is one of three simulated machines, with a Redis server and its guard.
+// host is a simulated machine, with a Redis server and its guard.
 type host struct {
 	name  string
 	redis *server
+	// addr is the address behind front. With TLS, only the test itself uses redis.Addr.
+	addr string
 	// front is the address at which others reach the Redis server.
 	front string
 	// agent is the path of the program that runs its agent.
@@ -60,7 +63,7 @@ func (h *host) startGuard() {
 	h.guard.Store(p)
 }
 
-// system chooses one of three Redis servers as the master and directs clients to
+// system chooses one of the Redis servers as the master and directs clients to
 // it.
 type system interface {
 	// master returns the host to which clients are directed, or "" without a master.
@@ -75,7 +78,7 @@ type system interface {
 	settled() (bool, string)
 }
 
-// group is three hosts and the system that manages them.
+// group is some hosts and the system that manages them.
 type group struct {
 	t     *testing.T
 	net   *network
@@ -83,20 +86,26 @@ type group struct {
 	system
 	// store is doozer's store. It is nil for other systems.
 	store *store
+	// cert is the certificate of all servers and agents. It is nil without TLS.
+	cert *redistest.Certificate
 	// backup gives the master of each trial a replica outside the group.
 	backup bool
 	// varied adds more kinds of data to each trial, and compares the servers at its end.
 	varied bool
 }
 
-// newHosts creates three hosts with running servers.
-func newHosts(t *testing.T, n *network, conf ...string) []*host {
+// newHosts creates hosts with running servers. Unless cert is nil, the servers use TLS.
+func newHosts(t *testing.T, n *network, count int, cert *redistest.Certificate, conf ...string) []*host {
 	t.Helper()
 	conf = append([]string{"enable-debug-command yes"}, conf...)
 	var all []*host
-	for _, name := range []string{"a", "b", "c"} {
+	for _, name := range []string{"a", "b", "c", "d", "e"}[:count] {
 		h := &host{name: name, redis: startServer(t, name, conf...), t: t, log: filepath.Join(t.TempDir(), "guard.log")}
-		h.front = n.front(name, h.redis.Addr)
+		h.addr = h.redis.Addr
+		if cert != nil {
+			h.addr = h.redis.ListenTLS(cert)
+		}
+		h.front = n.front(name, h.addr)
 		ip, port, _ := net.SplitHostPort(h.front)
 		h.redis.Do("CONFIG", "SET", "replica-announce-ip", ip, "replica-announce-port", port)
 		h.redis.Append("replica-announce-ip " + ip + "\nreplica-announce-port " + port)
@@ -134,22 +143,33 @@ func at(hosts []*host, front string) string {
 	return ""
 }
 
+// neighbors returns the names of the group's hosts other than h.
+func (g *group) neighbors(h *host) (names []string) {
+	for _, o := range g.hosts {
+		if o != h {
+			names = append(names, o.name)
+		}
+	}
+	return names
+}
+
+// separate disconnects a host from the other hosts of the group, but not from doozer and clients.
+func (g *group) separate(h *host) {
+	g.t.Helper()
+	g.net.disconnect(h.name, g.neighbors(h)...)
+}
+
 // isolate disconnects a host from all others and from clients.
 func (g *group) isolate(h *host) {
 	g.t.Helper()
-	others := []string{outside}
-	for _, o := range g.hosts {
-		if o != h {
-			others = append(others, o.name)
-		}
-	}
+	others := append(g.neighbors(h), outside)
 	if g.store != nil {
 		others = append(others, g.store.hosts...)
 	}
 	g.net.disconnect(h.name, others...)
 }
 
-// awaitRecovery waits until the group has recovered: there is one master, the two
+// awaitRecovery waits until the group has recovered: there is one master, the
 // replicas have all its data, and the system reports this.
 func (g *group) awaitRecovery() {
 	g.t.Helper()
@@ -199,8 +219,8 @@ func (h *host) replication() map[string]string {
 	return fields(s)
 }
 
-// follow reports whether m is the master of the other two servers and whether all
-// three servers report this.
+// follow reports whether m is the master of the other servers and whether all
+// servers report this.
 func (g *group) follow(m *host) (bool, string) {
 	its := m.replication()
 	if its["role"] != "master" {

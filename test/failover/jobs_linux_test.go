@@ -73,7 +73,7 @@ func TestJobs(t *testing.T) {
 	queues := []*jobQueue{
 		bullQueue(t, "BullMQ", fmt.Sprintf("name: %q, sentinels: [%s]", groupName, strings.Join(sentinels, ", "))),
 		bullQueue(t, "BullMQ behind HAProxy", ioredisAddr(startHAProxy(t, s))),
-		celeryQueue(t, s.fronts),
+		celeryQueue(t, "Celery", sentinelURL(s.fronts), advised(t, "Celery")),
 	}
 	for _, step := range jobSteps {
 		for _, q := range queues {

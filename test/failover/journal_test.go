@@ -52,6 +52,25 @@ func (j *journal) all() []write {
 	return all
 }
 
+// idle is the shortest gap between two writes that counts as a wait.
+const idle = 500 * time.Millisecond
+
+// writingTime returns the time in which one of the two clients made the given writes, without
+// its waits. The writes are in the order in which they completed.
+func writingTime(writes []write, stuck bool) (sum time.Duration) {
+	var last time.Time
+	for _, w := range writes {
+		if w.stuck != stuck {
+			continue
+		}
+		if gap := w.done.Sub(last); gap < idle {
+			sum += gap
+		}
+		last = w.done
+	}
+	return sum
+}
+
 // lastError returns why the last write of a client that follows the master was not
 // acknowledged, or "" if it was.
 func (j *journal) lastError() string {

@@ -30,3 +30,17 @@ func TestLongest(t *testing.T) {
 		})
 	}
 }
+
+func TestWritingTime(t *testing.T) {
+	var writes []write
+	for _, ms := range []int64{0, 100, 300, 5000, 5050} {
+		writes = append(writes, write{done: time.UnixMilli(ms)})
+	}
+	writes = append(writes, write{done: time.UnixMilli(5100), stuck: true})
+	if got, want := writingTime(writes, false), 350*time.Millisecond; got != want {
+		t.Errorf("%v, want %v", got, want)
+	}
+	if got := writingTime(writes, true); got != 0 {
+		t.Errorf("a single write takes %v, want 0", got)
+	}
+}

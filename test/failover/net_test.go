@@ -17,6 +17,9 @@ import (
 // outside is the host of the tests' clients, which are on none of the other hosts.
 const outside = "outside"
 
+// everyone stands for all hosts in a cut.
+const everyone = "everyone"
+
 // network connects hosts. A host is a name for a set of processes. Others reach its
 // servers through links. A link identifies the host of each client by its socket, so a
 // host can be disconnected from some hosts but not from others. A connection to a
@@ -90,6 +93,22 @@ func (n *network) disconnect(host string, others ...string) {
 	}
 }
 
+// disconnectAll is like disconnect, but no host reaches any other.
+func (n *network) disconnectAll() { n.t.Helper(); n.disconnect(everyone) }
+
+// reopen ends a cut only for connections to the servers of the given hosts.
+func (n *network) reopen(hosts ...string) {
+	n.mu.Lock()
+	var links []*proxy.Link
+	for _, host := range hosts {
+		links = append(links, n.links[host]...)
+	}
+	n.mu.Unlock()
+	for _, l := range links {
+		l.Heal()
+	}
+}
+
 // heal ends a cut.
 func (n *network) heal() {
 	n.mu.Lock()
@@ -105,7 +124,7 @@ func (n *network) heal() {
 // held.
 func (n *network) touched() (all []*proxy.Link) {
 	for host, links := range n.links {
-		if host == n.cut || slices.Contains(n.from, host) {
+		if n.cut == everyone || host == n.cut || slices.Contains(n.from, host) {
 			all = append(all, links...)
 		}
 	}
@@ -121,6 +140,9 @@ func (n *network) isCut(client *net.TCPConn, to string) bool {
 	if !ok {
 		from = n.hostOf(client)
 		n.clients[client] = from
+	}
+	if n.cut == everyone {
+		return from != to
 	}
 	return from == "" || from == n.cut && slices.Contains(n.from, to) || to == n.cut && slices.Contains(n.from, from)
 }

@@ -15,7 +15,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/redis/viewtest"
@@ -34,6 +37,8 @@ type jobQueue struct {
 	runs  map[string]int
 	ranAt []time.Time
 	other string // the last line that is not about a job
+	// failures are the lines about jobs that could not be added or taken.
+	failures []string
 }
 
 var jobLine = regexp.MustCompile(`(added|done) (job-\d+)$`)
@@ -43,6 +48,9 @@ func (q *jobQueue) record(line string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch m := jobLine.FindStringSubmatch(line); {
+	case strings.HasPrefix(line, "failed:"):
+		q.failures = append(q.failures, line)
+		q.other = line
 	case m == nil:
 		q.other = line
 	case m[1] == "added":
@@ -75,18 +83,20 @@ const stuckAfter = 90 * time.Second
 type jobCount struct {
 	added, lost, stuck, twice int
 	pause                     time.Duration
+	failures                  []string
 }
 
 // count counts the jobs since the last call, and the pause after since.
 func (q *jobQueue) count(master *server, since time.Time) (c jobCount) {
 	q.mu.Lock()
 	jobs := q.added
-	q.added = nil
+	failures := q.failures
+	q.added, q.failures = nil, nil
 	q.mu.Unlock()
 	testbed.Poll(stuckAfter, func() (bool, string) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		c = jobCount{added: len(jobs), pause: longest(q.ranAt, since)}
+		c = jobCount{added: len(jobs), pause: longest(q.ranAt, since), failures: failures}
 		for _, job := range jobs {
 			switch {
 			case q.runs[job] > 1:
@@ -122,17 +132,65 @@ func ioredisAddr(addr string) string {
 	return fmt.Sprintf("host: %q, port: %s", host, port)
 }
 
-func celeryQueue(t *testing.T, ports []string) *jobQueue {
-	useCelery(t, ports)
+// celeryQueue starts Celery. settings are statements for tasks.py.
+func celeryQueue(t *testing.T, name, broker, settings string) *jobQueue {
+	useCelery(t, broker)
 	t.Setenv("GROUP", groupName)
-	t.Setenv("SETTINGS", advised(t, "Celery"))
+	t.Setenv("SETTINGS", settings)
 	// Celery pops a job, and then records it with a second write. If that fails, the job is gone.
-	q := &jobQueue{name: "Celery", drops: 1, runs: map[string]int{}}
+	q := &jobQueue{name: name, drops: 1, runs: map[string]int{}}
 	q.holds = func(s *server, job string) bool {
 		return strings.Contains(s.Do("LRANGE", "celery", 0, -1)+s.Do("HVALS", "unacked"), `"`+job+`"`)
 	}
 	q.start(t, "celery", "--app", "tasks", "worker", "--concurrency", "1")
 	q.start(t, "python3", "steady.py")
+	return q
+}
+
+// rqQueue starts RQ with its defaults. broker is a URL as for Celery.
+func rqQueue(t *testing.T, name, broker string) *jobQueue {
+	usePythonOf(t, "rq")
+	t.Setenv("GROUP", groupName)
+	q := &jobQueue{name: name, runs: map[string]int{}}
+	q.holds = func(s *server, job string) bool { return s.Do("EXISTS", "rq:job:"+job) == "1" }
+	q.start(t, "python3", "steady_rq.py", "work", broker)
+	q.start(t, "python3", "steady_rq.py", "add", broker)
+	return q
+}
+
+// listQueue adds jobs to a list and takes them, with go-redis. It closes c at the end of the test.
+func listQueue(t *testing.T, name string, c *redis.Client) *jobQueue {
+	q := &jobQueue{name: name, runs: map[string]int{}}
+	q.holds = func(s *server, job string) bool {
+		_, err := s.Try("LPOS", name, job)
+		return err == nil
+	}
+	var running sync.WaitGroup
+	t.Cleanup(func() {
+		c.Close()
+		running.Wait()
+	})
+	ctx := t.Context()
+	running.Go(func() {
+		for n := 0; sleep.For(ctx, 100*time.Millisecond) == nil; n++ {
+			job := fmt.Sprint("job-", n)
+			if err := c.LPush(ctx, name, job).Err(); err != nil {
+				q.record("failed: " + err.Error())
+				continue
+			}
+			q.record("added " + job)
+		}
+	})
+	running.Go(func() { // like a worker, it exits at an error
+		for {
+			taken, err := c.BRPop(ctx, 0, name).Result()
+			if err != nil {
+				q.record("failed: " + err.Error())
+				return
+			}
+			q.record("done " + taken[1])
+		}
+	})
 	return q
 }
 

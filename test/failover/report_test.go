@@ -38,9 +38,11 @@ func (r *row) String() string {
 		o.confirmed += one.confirmed
 		o.confirmedLost += one.confirmedLost
 		o.stuckAcked, o.stuckLost = o.stuckAcked+one.stuckAcked, o.stuckLost+one.stuckLost
+		o.lostFor = max(o.lostFor, one.lostFor)
+		o.stuckLostFor = max(o.stuckLostFor, one.stuckLostFor)
 		files[one.lostFile]++
 	}
-	lost := fmt.Sprintf("%d of %d", o.lost, o.acked)
+	lost := losses(o.lost, o.acked, o.lostFor)
 	if o.confirmed > 0 {
 		lost = fmt.Sprintf("%d of %d confirmed", o.confirmedLost, o.confirmed)
 	}
@@ -56,8 +58,16 @@ func (r *row) String() string {
 		remarks = append(remarks, fmt.Sprintf("%d lost file: %s", files[how], how))
 	}
 	_, two := middle(times[3])
-	return fmt.Sprintf("%s | %s | %s | %v | %s | %d of %d | %s", medianAndMax(times[0]), medianAndMax(times[1]), medianAndMax(times[2]),
-		two, lost, o.stuckLost, o.stuckAcked, strings.Join(remarks, "; "))
+	return fmt.Sprintf("%s | %s | %s | %v | %s | %s | %s", medianAndMax(times[0]), medianAndMax(times[1]), medianAndMax(times[2]),
+		two, lost, losses(o.stuckLost, o.stuckAcked, o.stuckLostFor), strings.Join(remarks, "; "))
+}
+
+// losses formats the lost writes of a client, and the longest time in which a trial made them.
+func losses(lost, acked int, longest time.Duration) string {
+	if lost == 0 {
+		return fmt.Sprintf("0 of %d", acked)
+	}
+	return fmt.Sprintf("%d of %d, up to %v", lost, acked, longest.Round(time.Millisecond))
 }
 
 // middle returns the median and the maximum of the durations that were measured.
@@ -87,6 +97,8 @@ type summary struct {
 	Trials, Failed, Tilted             int
 	FirstWrite, NoWrite, Two           [2]time.Duration
 	Acked, Lost, StuckAcked, StuckLost int
+	// LostFor and StuckLostFor are those of the worst trial.
+	LostFor, StuckLostFor time.Duration
 }
 
 func (r *row) summary(fault, system string) summary {
@@ -99,6 +111,8 @@ func (r *row) summary(fault, system string) summary {
 			s.Tilted++
 			continue
 		}
+		s.LostFor = max(s.LostFor, o.lostFor)
+		s.StuckLostFor = max(s.StuckLostFor, o.stuckLostFor)
 		first = append(first, o.firstWrite)
 		none = append(none, o.noWrite)
 		two = append(two, o.two)

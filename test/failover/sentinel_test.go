@@ -28,10 +28,10 @@ type sentinels struct {
 }
 
 // startSentinel starts three Redis servers, the first one as the master, and three
-// Sentinels with the given down-after time.
-func startSentinel(t *testing.T, n *network, down time.Duration) *group {
+// Sentinels with the given down-after time. conf is for the Redis servers.
+func startSentinel(t *testing.T, n *network, down time.Duration, conf ...string) *group {
 	t.Helper()
-	s := &sentinels{hosts: replicated(t, n)}
+	s := &sentinels{hosts: replicated(t, n, conf...)}
 	g := &group{t: t, net: n, hosts: s.hosts, system: s}
 	ip, port, _ := net.SplitHostPort(s.hosts[0].front)
 	for _, h := range s.hosts {
@@ -42,8 +42,8 @@ func startSentinel(t *testing.T, n *network, down time.Duration) *group {
 		s.fronts = append(s.fronts, front)
 		own, listen, _ := net.SplitHostPort(addr)
 		_, seen, _ := net.SplitHostPort(front)
-		conf := filepath.Join(dir, "sentinel.conf")
-		if err := os.WriteFile(conf, []byte(strings.Join([]string{
+		file := filepath.Join(dir, "sentinel.conf")
+		if err := os.WriteFile(file, []byte(strings.Join([]string{
 			"bind " + own, "port " + listen, "dir " + dir, "sentinel announce-ip " + own, "sentinel announce-port " + seen,
 			fmt.Sprintf("sentinel monitor %s %s %s 2", sentinelGroup, ip, port),
 			fmt.Sprintf("sentinel down-after-milliseconds %s %d", sentinelGroup, down.Milliseconds()),
@@ -53,7 +53,7 @@ func startSentinel(t *testing.T, n *network, down time.Duration) *group {
 			t.Fatal(err)
 		}
 		h.start = func() (*testbed.Process, error) {
-			return testbed.StartProcess(h.log, "redis-server", conf, "--sentinel")
+			return testbed.StartProcess(h.log, "redis-server", file, "--sentinel")
 		}
 		h.startGuard()
 	}
@@ -62,9 +62,9 @@ func startSentinel(t *testing.T, n *network, down time.Duration) *group {
 }
 
 // replicated creates three hosts whose first server is the master of the others.
-func replicated(t *testing.T, n *network) []*host {
+func replicated(t *testing.T, n *network, conf ...string) []*host {
 	t.Helper()
-	all := newHosts(t, n)
+	all := newHosts(t, n, hosts, nil, conf...)
 	for _, h := range all[1:] {
 		h.redis.ReplicaOf(all[0].front)
 		h.redis.AwaitLink(all[0].redis) // a Sentinel checks for replicas only every 10 s

@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/redis/redistest"
 	"github.com/doozer-store/doozer/redis/replica"
 )
@@ -32,6 +33,22 @@ func startServer(t *testing.T, name string, conf ...string) *server {
 
 // Host returns the IP address at which the server listens.
 func (s *server) Host() string { return strings.TrimSuffix(s.Addr, ":"+s.Port) }
+
+// ListenTLS makes the server replicate with TLS, and returns the address of a second port,
+// which requires TLS.
+func (s *server) ListenTLS(cert *redistest.Certificate) string {
+	s.t.Helper()
+	addr := loopback.Addr(s.t)
+	_, port, _ := net.SplitHostPort(addr)
+	for _, setting := range [][2]string{
+		{"tls-cert-file", cert.CertFile}, {"tls-key-file", cert.KeyFile}, {"tls-ca-cert-file", cert.CertFile},
+		{"tls-auth-clients", "no"}, {"tls-replication", "yes"}, {"tls-port", port},
+	} {
+		s.Append(setting[0] + " " + setting[1])
+	}
+	s.Restart()
+	return addr
+}
 
 // Running reports whether the process is running. A paused process is running.
 func (s *server) Running() bool {

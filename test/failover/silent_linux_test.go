@@ -162,7 +162,7 @@ func startGoRedis(t *testing.T, g *group, ports []string) func(string) {
 }
 
 func startRedisPy(t *testing.T, g *group, ports []string) func(string) {
-	useCeleryPython(t)
+	usePythonOf(t, "celery")
 	args := append([]string{"clients/redispy.py", groupName}, ports...)
 	p, err := testbed.StartProcess(filepath.Join(t.TempDir(), "log"), "python3", args...)
 	if err != nil {

@@ -50,6 +50,8 @@ type outcome struct {
 	// stuckAcked and stuckLost count the writes of the client that stays with the
 	// old master. confirmed writes were confirmed by WAIT.
 	acked, lost, stuckAcked, stuckLost, confirmed, confirmedLost int
+	// lostFor and stuckLostFor are the times in which the two clients made their lost writes.
+	lostFor, stuckLostFor time.Duration
 	// oldLost counts the lost writes that were older than max_lag_s. decided reports
 	// that an operator has accepted that.
 	oldLost int
@@ -72,6 +74,9 @@ func (o outcome) String() string {
 	}
 	s := fmt.Sprintf("%s to %s, %s, none accepted %v, client %v, two masters %v, lost %d of %d and %d of %d", o.from, o.to, first,
 		o.noWrite.Round(time.Millisecond), o.client.Round(time.Millisecond), o.two, o.lost, o.acked, o.stuckLost, o.stuckAcked)
+	if o.lost+o.stuckLost > 0 {
+		s += fmt.Sprintf(", made in %v and %v", o.lostFor.Round(time.Millisecond), o.stuckLostFor.Round(time.Millisecond))
+	}
 	if o.confirmed > 0 {
 		s += fmt.Sprintf(", confirmed %d of %d", o.confirmedLost, o.confirmed)
 	}
@@ -226,7 +231,9 @@ func (t *trial) await(harmed time.Time) {
 			server, _ := t.accept.first(harmed, t.old.name)
 			return server != "", server
 		})
-		t.awaitWrites(time.Now(), enough)
+		if !t.fault.misleads || t.store != nil {
+			t.awaitWrites(time.Now(), enough)
+		}
 		if t.backup || t.fault.lingers {
 			t.awaitSilence(t.old.name)
 		}
@@ -333,6 +340,8 @@ func (t *trial) judge(harmed time.Time) outcome {
 	if server, first := t.accept.first(harmed, t.old.name); server != "" {
 		o.firstWrite = first.Sub(harmed)
 	}
+	o.lostFor = writingTime(lost, false)
+	o.stuckLostFor = writingTime(lost, true)
 	o.noWrite = t.accept.gap(harmed, t.slow)
 	o.client = longestGap(harmed, t.slow, followed)
 	o.two = t.accept.two(harmed)

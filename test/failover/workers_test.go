@@ -17,24 +17,27 @@ import (
 
 const workersDir = "testdata/workers"
 
-// useCeleryPython puts the python3 that has Celery and redis-py first in PATH.
-func useCeleryPython(t *testing.T) {
-	need.Program(t, "celery")
-	path, _ := exec.LookPath("celery")
+// usePythonOf puts the python3 of a program, such as celery, first in PATH. It has redis-py.
+func usePythonOf(t *testing.T, program string) {
+	need.Program(t, program)
+	path, _ := exec.LookPath(program)
 	t.Setenv("PATH", filepath.Dir(path)+":"+os.Getenv("PATH"))
 }
 
+// sentinelURL returns the URL of a broker that Celery finds through Sentinel ports.
+func sentinelURL(ports []string) string { return "sentinel://" + strings.Join(ports, ";sentinel://") }
+
 // useCelery sets the environment for tasks.py.
-func useCelery(t *testing.T, ports []string) {
-	useCeleryPython(t)
-	t.Setenv("BROKER", "sentinel://"+strings.Join(ports, ";sentinel://"))
+func useCelery(t *testing.T, broker string) {
+	usePythonOf(t, "celery")
+	t.Setenv("BROKER", broker)
 	t.Setenv("PYTHONDONTWRITEBYTECODE", "1")
 }
 
 // startCelery starts a worker of Celery. It returns a function that sends a job from a new
 // process, and waits until the worker has run it.
 func startCelery(t *testing.T, _ *group, ports []string) func(job string) {
-	useCelery(t, ports)
+	useCelery(t, sentinelURL(ports))
 	app := []string{"--workdir", workersDir, "--app", "tasks"}
 	log := filepath.Join(t.TempDir(), "celery.log")
 	celery, err := testbed.StartProcess(log, "celery", append(app, "worker", "--concurrency", "1")...)

@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 	"strconv"
 	"sync"
@@ -45,8 +46,12 @@ func (w *writers) run(ctx context.Context, master *host) {
 func (w *writers) follow(ctx context.Context) {
 	var mu sync.Mutex
 	server := "" // server of the client's only connection to Redis; guarded by mu
+	dialer := new(net.Dialer).DialContext
+	if cert := w.group.cert; cert != nil {
+		dialer = (&tls.Dialer{Config: &tls.Config{RootCAs: cert.Pool}}).DialContext
+	}
 	client := w.group.client(func(ctx context.Context, network, addr string) (net.Conn, error) {
-		nc, err := new(net.Dialer).DialContext(ctx, network, addr)
+		nc, err := dialer(ctx, network, addr)
 		if name := at(w.group.hosts, addr); name != "" && err == nil {
 			mu.Lock()
 			server = name

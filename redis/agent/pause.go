@@ -1,0 +1,126 @@
+package agent
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
+	"github.com/doozer-store/doozer/redis/policy"
+	"github.com/doozer-store/doozer/redis/promise"
+)
+
+// pauser makes the writes of a master wait while they are policy.Doomed. They succeed if the
+// network returns in time, and fail when the gate closes. So no client sees an error that it would
+// not see otherwise, which matters because job queues exit at NOREPLICAS.
+//
+// It does not run in the loop, which may be waiting for the store that the master has lost.
+type pauser struct {
+	*env
+	slow     func() bool // probe.slow
+	promises *promise.Peer
+	pausing  atomic.Bool
+}
+
+// pauseNote is the note of a master whose writes wait.
+const pauseNote = "writes wait, because no replica receives them; another server takes over unless the network returns"
+
+// run renews the pause whenever it is needed, until ctx is done. A pause ends by itself: CLIENT
+// UNPAUSE could end the pause of a switch.
+func (p *pauser) run(ctx context.Context) {
+	defer p.setPausing(false)
+	store := storeProbe{env: p.env}
+	for ctx.Err() == nil {
+		pausing := p.doomed(ctx, &store)
+		if pausing {
+			if err := p.redis.do(ctx, "CLIENT", "PAUSE", doomedPause.Milliseconds(), "WRITE"); err != nil {
+				p.log.Debug("pausing writes failed", "err", err)
+				pausing = false
+			}
+		}
+		p.setPausing(pausing)
+		_ = sleep.For(ctx, doomedEvery)
+	}
+}
+
+func (p *pauser) setPausing(pausing bool) {
+	if p.pausing.Swap(pausing) == pausing {
+		return
+	}
+	if pausing {
+		p.log.Warn(pauseNote)
+	} else {
+		p.log.Info("writes no longer wait")
+	}
+	p.wake()
+}
+
+// doomed asks the policy. It asks Redis and the store only if their answers can matter.
+func (p *pauser) doomed(ctx context.Context, store *storeProbe) bool {
+	v := p.f.View()
+	s := policy.Situation{View: v, Name: p.cfg.Name, SinceAuto: sinceAuto(&v, time.Now())}
+	c := policy.Contact{NoReplica: true, NoStore: true}
+	if !policy.Doomed(s, c) || p.hearsReplica(ctx, &v) {
+		store.reset()
+		return false
+	}
+	c.NoStore = store.silent(ctx) && !p.promises.Protects(v.Epoch)
+	if c.NoStore {
+		p.promises.Hurry() // perhaps only the store and the replication have failed
+	}
+	s.Own.Slow = p.slow()
+	return policy.Doomed(s, c)
+}
+
+// hearsReplica reports whether a server of the group has acknowledged lately, or may have.
+func (p *pauser) hearsReplica(ctx context.Context, v *failover.View) bool {
+	in, err := p.redis.info(ctx, "replication")
+	return err != nil || in.replicas().anyRecentOf(v)
+}
+
+// anyRecentOf reports whether a server of the group is among the recent replicas.
+func (r replicas) anyRecentOf(v *failover.View) bool {
+	return len(r.recent) > len(policy.Outside(v, r.recent))
+}
+
+// storeProbe finds out whether the store has fallen silent. A session shows that too late, since
+// its heartbeats are seconds apart.
+type storeProbe struct {
+	*env
+	answer  chan error    // of the pending request, or nil
+	since   time.Time     // start of the wait for an answer, or zero
+	slowest time.Duration // the longest wait that has ended since reset
+}
+
+// reset forgets all requests.
+func (p *storeProbe) reset() { *p = storeProbe{env: p.env} }
+
+// silent keeps one request pending, and reports whether an answer is overdue. A store that has
+// answered late gets more time. It is only slow, and writes would otherwise wait again and again.
+func (p *storeProbe) silent(ctx context.Context) bool {
+	select {
+	case err := <-p.answer:
+		p.answer = nil
+		if err == nil {
+			p.slowest = max(p.slowest, time.Since(p.since))
+			p.since = time.Time{}
+		}
+	default:
+	}
+	if p.since.IsZero() {
+		p.since = time.Now()
+	}
+	if p.answer == nil {
+		answer := make(chan error, 1)
+		p.answer = answer
+		e := p.env // reset overwrites p
+		p.wg.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, callLimit)
+			defer cancel()
+			_, err := e.cfg.Store.Get(ctx, e.paths.Register())
+			answer <- err
+		})
+	}
+	return time.Since(p.since) >= max(storeSilence, p.slowest*3/2)
+}

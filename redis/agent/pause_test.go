@@ -1,0 +1,91 @@
+package agent
+
+import (
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/fakestore"
+)
+
+// TestDoomedWritesWait checks that a master makes writes wait while it has lost its replica and the
+// store, and that they succeed afterwards.
+func TestDoomedWritesWait(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 2, nil)
+	m, _ := g.awaitMaster(0)
+	g.awaitReady(m)
+	o := g.others(m)[0]
+	m.until("it has an heir", func() bool {
+		v := m.agent.f.View()
+		n, _ := v.Node(o.name)
+		return n.Stat.Link == "up" && n.Stat.ReplID == v.Register.ReplID
+	})
+	o.redis.Signal(syscall.SIGSTOP)
+	m.st.Cut()
+	m.until("its note shows the wait", func() bool { return m.agent.stats.get().Note == pauseNote })
+	replied := make(chan error, 1)
+	go func() {
+		_, err := m.redis.Try("SET", "job", "1")
+		replied <- err
+	}()
+	// One client is the grace.
+	m.until("the write waits", func() bool { return m.redis.Info("blocked_clients") == "2" })
+	if got := m.redis.Do("EXISTS", "job"); got != "0" {
+		t.Errorf("EXISTS job = %s during the wait", got)
+	}
+	m.st.Heal()
+	o.redis.Signal(syscall.SIGCONT)
+	if err := <-replied; err != nil {
+		t.Errorf("the write that has waited: %v", err)
+	}
+	m.until("its note is gone", func() bool { return m.agent.stats.get().Note == "" })
+}
+
+func TestStoreProbe(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		c := st.Client()
+		e := &env{cfg: Config{Store: c}, paths: failover.Paths("g")}
+		t.Cleanup(e.wg.Wait)
+		st.Set(e.paths.Register(), "{}")
+		p := storeProbe{env: e}
+		// silentFor returns for how much of the next ten seconds the store counts as silent.
+		silentFor := func() (d time.Duration) {
+			for range 10 * time.Second / doomedEvery {
+				if p.silent(t.Context()) {
+					d += doomedEvery
+				}
+				time.Sleep(doomedEvery)
+			}
+			return d
+		}
+		if d := silentFor(); d != 0 {
+			t.Errorf("a working store is silent for %v", d)
+		}
+		c.Delay(1100 * time.Millisecond)
+		if d := silentFor(); d == 0 || d > time.Second {
+			t.Errorf("a slow store is silent for %v, want only the first wait", d)
+		}
+		c.Delay(0)
+		c.Cut()
+		defer c.Heal()
+		if d := silentFor(); d < 7*time.Second {
+			t.Errorf("a lost store that has been slow is silent for %v", d)
+		}
+		p.reset()
+		if d := silentFor(); d != 10*time.Second-storeSilence {
+			t.Errorf("a lost store is silent for %v", d)
+		}
+	})
+}
+
+func TestOnlyReplicasOfTheGroupCount(t *testing.T) {
+	v := &failover.View{Nodes: []failover.NodeView{{Node: failover.Node{Name: "b", Addr: "b:1"}}}}
+	all := []string{"b:1", "outsider:2"}
+	for recent, want := range map[string]bool{"b:1": true, "outsider:2": false} {
+		if got := (replicas{addrs: all, recent: []string{recent}}).anyRecentOf(v); got != want {
+			t.Errorf("only %s has acknowledged lately: got %v, want %v", recent, got, want)
+		}
+	}
+}
