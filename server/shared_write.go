@@ -311,7 +311,7 @@ func (s *Server) buildCommand(cmd *store.Command, r *wire.Request, permit access
 		cmd.Ops = append(cmd.Ops, store.Op{Path: r.Path, Value: r.Value, Del: r.Verb == wire.VerbDel})
 	}
 	for i := range cmd.Ops {
-		if err := ctl.NormalizeSetting(&cmd.Ops[i]); err != nil {
+		if err := ctl.NormalizeSetting(&cmd.Ops[i], s.machine.View); err != nil {
 			return wire.ErrorOf(&store.Error{Code: store.BadRequest, Path: cmd.Ops[i].Path, Index: i, Op: true, Msg: err.Error()})
 		}
 	}

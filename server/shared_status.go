@@ -64,10 +64,11 @@ func (s *Server) statusResponse(who access.Caller) (*doozerpb.StatusResponse, *d
 	if s.cfg.Members != nil {
 		r.Change = s.cfg.Members.Change()
 	}
-	if s.cfg.Trouble != nil {
-		for _, member := range r.Members {
+	for _, member := range r.Members {
+		if s.cfg.Trouble != nil {
 			member.Trouble = s.cfg.Trouble(member.GetId())
 		}
+		member.Relayed = s.cfg.Relayed != nil && s.cfg.Relayed(member.GetId())
 	}
 	return r, nil
 }

@@ -1,0 +1,73 @@
+package server
+
+import (
+	"context"
+	"net"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/test/bufconn"
+
+	doozerpb "github.com/doozer-store/doozer/proto"
+)
+
+// Pipe returns the options with which a Go client reaches this node in memory, as the caller of
+// ctx, a result of WithCaller. Its calls are authorized, limited and audited like those on the
+// client port. stop closes the pipe.
+func (l Local) Pipe(ctx context.Context) (opts []grpc.DialOption, stop func()) {
+	caller, _ := peer.FromContext(ctx)
+	lis := bufconn.Listen(pipeBuffer)
+	srv := grpc.NewServer(l.s.options(Credentials{Listener: provenCaller{insecure.NewCredentials(), caller.AuthInfo}})...)
+	doozerpb.RegisterDoozerServer(l.s.gate.Registrar(srv), l.s)
+	l.s.wg.Go(func() { _ = srv.Serve(pipeListener{lis, caller.Addr}) }) // ends with Stop
+	return []grpc.DialOption{
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return lis.DialContext(ctx) }),
+		grpc.WithPerRPCCredentials(authorization(metadata.ValueFromIncomingContext(ctx, "authorization"))),
+	}, srv.Stop
+}
+
+// pipeBuffer is the size of each direction of a pipe, in bytes.
+const pipeBuffer = 64 << 10
+
+// provenCaller gives each connection the credentials that the caller has proved on another port.
+type provenCaller struct {
+	credentials.TransportCredentials
+	info credentials.AuthInfo
+}
+
+func (p provenCaller) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	return c, p.info, nil
+}
+
+// authorization repeats the caller's Authorization header, if it has one.
+type authorization []string
+
+func (authorization) RequireTransportSecurity() bool { return false }
+
+func (a authorization) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	if len(a) == 0 {
+		return nil, nil
+	}
+	return map[string]string{"authorization": a[0]}, nil
+}
+
+// pipeListener gives its connections the caller's address.
+type pipeListener struct {
+	net.Listener
+	caller net.Addr
+}
+
+func (l pipeListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	return pipeConn{c, l.caller}, err
+}
+
+type pipeConn struct {
+	net.Conn
+	caller net.Addr
+}
+
+func (c pipeConn) RemoteAddr() net.Addr { return c.caller }
