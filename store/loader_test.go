@@ -254,7 +254,7 @@ func TestUnsavedBound(t *testing.T) {
 		for _, e := range r.s.unsaved.puts {
 			held += e.cost()
 		}
-		if held > maxDroppedBytes+4<<20 {
+		if held > 8<<20 {
 			t.Fatalf("%d bytes in memory for the next Capture", held)
 		}
 	}

@@ -333,3 +333,19 @@ func TestFileSystemWithoutMaps(t *testing.T) {
 		t.Errorf("error %v, want advice on the file system", err)
 	}
 }
+
+// A transaction stays in memory until its commit, so it must be small even with few records.
+func TestLargeValuesTakeSeveralTransactions(t *testing.T) {
+	parts := 0
+	db := openWith(t, tempPath(t), Options{step: func(name string) {
+		if name == "part" {
+			parts++
+		}
+	}})
+	want := numbered(100, strings.Repeat("v", 64<<10))
+	commit(t, db, 1, want)
+	check(t, db, 1, want)
+	if parts < 3 {
+		t.Errorf("6 MiB took %d parts, want at least 3", parts)
+	}
+}

@@ -53,7 +53,7 @@
 //
 // bbolt keeps a transaction with all pages that it touches in memory. A commit of
 // 250,000 scattered records in one transaction would use almost 1 GB. A large
-// commit and a Stage use up to 30 MB for any number of records, because they are
+// commit and a Stage use up to 10 MB for any number of records, because they are
 // split into parts. Each part reuses the pages that the previous one freed.
 //
 // Each value in bbolt is a block of adjacent records, not a single record

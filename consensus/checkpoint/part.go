@@ -15,7 +15,7 @@ const (
 	// maxPartOps and partBytes limit the memory that each transaction of a large
 	// commit needs for its operations and the blocks that they change.
 	maxPartOps = 1 << 15
-	partBytes  = 8 << 20
+	partBytes  = 2 << 20
 )
 
 // op puts or deletes a record.

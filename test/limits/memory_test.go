@@ -48,6 +48,7 @@ var situations = []situation{
 	{"large writers", (*fullCluster).largeWriters},
 	{"largest request", (*fullCluster).largestRequest},
 	{"large readers", (*fullCluster).largeReaders},
+	{"plans", (*fullCluster).plans},
 	{"stalled backup", (*fullCluster).stalledBackup},
 	{"backup during writes", (*fullCluster).busyBackup},
 	{"repair", (*fullCluster).repair},

@@ -89,6 +89,34 @@ func (f *fullCluster) largestRequest() {
 	}
 }
 
+// plans asks for the largest plans of the web UI, and for larger ones, from many callers at once.
+func (f *fullCluster) plans() {
+	change := func(count int, path func(int) string, size int) (rev int64) {
+		var txn client.Txn
+		value := []byte(strings.Repeat("v", size))
+		for i := range count {
+			txn.Do = append(txn.Do, client.SetOp(path(i), value))
+		}
+		rev, err := f.db.Txn(f.ctx, txn)
+		f.check(err)
+		return rev
+	}
+	for _, mibs := range []int{3, 7} { // a node of 512 MiB refuses the undo of the latter
+		large := change(mibs, largeFile, store.DefaultMaxValue)
+		data := change(mibs*mib/len(f.value), dataFile, len(f.value))
+		for _, query := range []string{
+			fmt.Sprint("undo=", large), fmt.Sprint("undo=", data), fmt.Sprint("path=/etcd&to=", large-1), fmt.Sprint("path=/&partial&to=", large-30),
+		} {
+			plan := f.web("GET", "/v1/plan?"+query, nil)
+			f.accepts(query, many, plan)
+			f.serves(query+", retried", 8, retrying(plan))
+		}
+		f.rewrite(int64(mibs) * mib)
+		_, err := f.create(largeFiles, largeFile, make([]byte, store.DefaultMaxValue))
+		f.check(err)
+	}
+}
+
 // largeReaders reads large files and lists on all ports at once, beside readers that have stalled.
 func (f *fullCluster) largeReaders() {
 	get := &doozerpb.GetRequest{Path: largeFile(0)}
