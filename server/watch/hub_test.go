@@ -12,7 +12,6 @@ import (
 
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/audit"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
@@ -44,7 +43,7 @@ func openHub(t testing.TB, limits quota.Limits) (h *Hub, set func(path, value st
 	return h, func(path, value string) {
 		index++
 		cmd := store.Command{Kind: store.Write, Ops: []store.Op{{Path: path, Value: []byte(value)}}}
-		if access.IsRule(path) {
+		if store.IsRule(path) {
 			cmd.Kind = store.System
 		}
 		m.Apply(index, 1, [][]byte{cmd.Append(nil)}, make([]any, 1))

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/store"
 )
 
 // A node with more than crowdStreams streams is crowded. A program usually has two: one
@@ -36,10 +37,27 @@ func (h *Hub) crowdInterval() time.Duration {
 
 // progressInterval returns the time between two progress marks of a watch. A crowded
 // node lengthens it if the watch allows that. Each mark costs a write to a socket, which
-// is most of what an idle watch costs.
+// is most of what an idle watch costs. But marks also advance the position of a watch, and a
+// position outside the history ends one that can't resync.
 func (h *Hub) progressInterval(req *doozerpb.WatchRequest) time.Duration {
 	allowed := time.Duration(req.MaxProgressMs) * time.Millisecond
-	return max(h.Limits.Progress(req.ProgressMs), min(h.crowdInterval(), allowed))
+	requested := h.Limits.Progress(req.ProgressMs)
+	longer := min(h.crowdInterval(), allowed)
+	if longer <= requested || req.NoResync && h.historyIsShort() {
+		return requested
+	}
+	return longer
+}
+
+// shortHistory is the reach of the history below which rare marks are a risk. If its node hangs, a
+// client that allows them resumes from a position that is 11 s old.
+const shortHistory = time.Minute
+
+// historyIsShort reports whether the store has dropped a change of the last shortHistory.
+func (h *Hub) historyIsShort() bool {
+	var reach store.Reach
+	h.Machine.View(func(st *store.Store) { reach = st.Reach(nil) })
+	return h.Now().Sub(time.Unix(0, reach.Time)) < shortHistory
 }
 
 // tickPhases is the number of times in an interval at which streams send their

@@ -12,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
+	"github.com/doozer-store/doozer/store"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 )
@@ -36,6 +37,37 @@ func TestProgressInterval(t *testing.T) {
 			t.Errorf("%+v: got %v", tt, got)
 		}
 	}
+}
+
+// A watch that can't resync keeps its position fresh while the history is short.
+func TestProgressWithAShortHistory(t *testing.T) {
+	h, _ := openHub(t, quota.Limits{})
+	h.streams.Store(100_000)
+	now := time.Now()
+	h.Now = func() time.Time { return now }
+	index := uint64(0)
+	apply := func(cmd store.Command) {
+		index++
+		h.Machine.Apply(index, now.UnixNano(), [][]byte{cmd.Append(nil)}, make([]any, 1))
+	}
+	want := func(when string, noResync bool, interval time.Duration) {
+		t.Helper()
+		req := &doozerpb.WatchRequest{ProgressMs: 1000, MaxProgressMs: 5000, NoResync: noResync}
+		if got := h.progressInterval(req); got != interval {
+			t.Errorf("%s, with no_resync %v: a mark every %v, want %v", when, noResync, got, interval)
+		}
+	}
+	write := store.Command{Kind: store.Write, Ops: []store.Op{{Path: "/a"}}}
+	apply(store.Command{Kind: store.Configure, Config: &store.Config{History: 10}})
+	apply(write)
+	want("with a complete history", true, 5*time.Second)
+	for range 100 {
+		apply(write)
+	}
+	want("after a burst", true, time.Second)
+	want("after a burst", false, 5*time.Second)
+	now = now.Add(shortHistory)
+	want("later", true, 5*time.Second)
 }
 
 // receivedMark is a progress mark as a caller sees it.
