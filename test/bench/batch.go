@@ -34,16 +34,16 @@ type batch struct {
 
 // sizes are the flags of the table that change its figures.
 type sizes struct {
-	For, Warm, Settle, Idle time.Duration
-	Keys, Files, Programs   int
+	For, Warm, Settle, Idle, Rest time.Duration
+	Keys, Files, Programs         int
 }
 
 // options are the settings and the state that the works of a batch share. See sizes and batch.
 type options struct {
-	duration, warmup, settle, idle time.Duration
-	value, files, programs         int
-	dir, bin                       string
-	profiles                       string // directory for the profiles of the current work
+	duration, warmup, settle, idle, rest time.Duration
+	value, files, programs               int
+	dir, bin                             string
+	profiles                             string // directory for the profiles of the current work
 
 	many      *fileSet // see manyFiles
 	steady    *fileSet // nil until it is loaded
@@ -151,7 +151,7 @@ func (b *batch) run(ready barriers) error {
 		return err
 	}
 	o := &options{
-		duration: b.Sizes.For, warmup: b.Sizes.Warm, settle: b.Sizes.Settle, idle: b.Sizes.Idle,
+		duration: b.Sizes.For, warmup: b.Sizes.Warm, settle: b.Sizes.Settle, idle: b.Sizes.Idle, rest: b.Sizes.Rest,
 		files: b.Sizes.Files, programs: b.Sizes.Programs,
 		value: tableValue, dir: b.Dir, bin: b.Bin,
 		loadFiles: newFileSet("/load", b.Sizes.Keys, tableValue),

@@ -47,6 +47,7 @@ func parseComparison(args []string) (*comparison, error) {
 	fs.DurationVar(&c.Warm, "warm", 400*time.Millisecond, "time for which callers run before each measurement")
 	fs.DurationVar(&c.Settle, "settle", 6*time.Second, "time between the start of the idle programs and their measurement")
 	fs.DurationVar(&c.Idle, "idle", 2*heartbeatInterval, "time for which idle programs are observed; use a multiple of their heartbeat interval, 5s")
+	fs.DurationVar(&c.Rest, "rest", 5*time.Minute, "time between the last write and the measurement of memory at rest")
 	fs.IntVar(&c.Keys, "keys", 10_000, "number of `files` that callers write and read")
 	fs.IntVar(&c.Files, "files", 200_000, "number of `files` for memory, backup and restore")
 	fs.IntVar(&c.Programs, "programs", 2000, "`number` of idle programs")
@@ -85,7 +86,7 @@ func parseComparison(args []string) (*comparison, error) {
 		return nil, fmt.Errorf("-rows: no name matches %q; see -list", *rows)
 	}
 	if c.docs != "" && (len(c.rows) < len(allRows) && c.onlyPart() == "" || !c.withEtcd || c.profile != "") {
-		return nil, errors.New("-docs needs all rows, all backup and restore rows, or all million- rows, with etcd and without -profile")
+		return nil, errors.New("-docs needs all rows, or all rows of memory, of million- or of backup and restore, with etcd and without -profile")
 	}
 	if c.together && (c.withEtcd || *revs == "") {
 		return nil, errors.New("-together needs -revs and -etcd=false")
@@ -155,8 +156,8 @@ func (c *comparison) run() error {
 	}
 	fmt.Printf("\n%s, commit %s, in %v\n", c.Machine, c.Revision, time.Since(c.Started).Round(time.Second))
 	tables := []string{
-		c.table(mainPart), c.table(millionPart), c.table(backupPart), c.table(morePart), c.table(latencyPart),
-		c.table(portPart), c.table(firstPart), c.redisTable(),
+		c.table(mainPart), c.table(memoryPart), c.table(millionPart), c.table(backupPart), c.table(morePart),
+		c.table(latencyPart), c.table(portPart), c.table(firstPart), c.redisTable(),
 	}
 	for _, table := range tables {
 		if table != "" {
@@ -185,14 +186,17 @@ func inRound(batches []*batch, round int) []*batch {
 }
 
 // turns divides batches into the sets that run at the same time. The batches of a set
-// differ only in their revision.
+// differ only in their revision, or they all rest.
 func (c *comparison) turns(batches []*batch) [][]*batch {
 	var turns [][]*batch
 	for _, b := range batches {
 		i := slices.IndexFunc(turns, func(turn []*batch) bool {
-			return turn[0].Group == b.Group && turn[0].Servers == b.Servers
+			if rests(b.Group) {
+				return rests(turn[0].Group)
+			}
+			return c.together && turn[0].Group == b.Group && turn[0].Servers == b.Servers
 		})
-		if c.together && i >= 0 {
+		if i >= 0 {
 			turns[i] = append(turns[i], b)
 		} else {
 			turns = append(turns, []*batch{b})

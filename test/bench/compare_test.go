@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"reflect"
@@ -71,9 +72,50 @@ func TestTurns(t *testing.T) {
 	}
 }
 
+// The clusters of the memory rows rest at the same time, but beside no other.
+func TestMemoryRowsShareATurn(t *testing.T) {
+	c := mustCompare(t, "-rows", "^(memory-.*|backup)$")
+	var got []string
+	for _, turn := range c.turns(plan(c.rows, c.revs, c.withEtcd)) {
+		var servers []string
+		for _, b := range turn {
+			servers = append(servers, b.Servers)
+		}
+		got = append(got, strings.Join(servers, " "))
+	}
+	if want := []string{"doozer etcd doozer etcd etcd-compacting", "doozer", "etcd"}; !slices.Equal(got, want) {
+		t.Errorf("got the turns %q, want %q", got, want)
+	}
+}
+
+// valueConn records the values that are written.
+type valueConn struct {
+	conn
+	values map[string]bool
+}
+
+func (c *valueConn) set(_ context.Context, _ string, value []byte) error {
+	c.values[string(value)] = true
+	return nil
+}
+
+func TestValuesAreDistinct(t *testing.T) {
+	const n = 100_000
+	written := &valueConn{values: map[string]bool{}}
+	b := &workload{fileSet: newFileSet("/a", 1, tableValue)}
+	for range n {
+		if err := calls["set-one"](&caller{conn: written}, b); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(written.values) != n {
+		t.Errorf("%d writes have %d different values", n, len(written.values))
+	}
+}
+
 // etcd's better arrangement counts, and one failed round hides the others.
 func TestTable(t *testing.T) {
-	c := mustCompare(t, "-rows", "^(set-64|get-64|memory)$", "-revs", "old")
+	c := mustCompare(t, "-rows", "^(set-64|get-64|memory-peak)$", "-revs", "old")
 	set := func(w *work, system, figure string, values ...float64) {
 		for _, v := range values {
 			cell := c.cell(w.name, system)
@@ -95,13 +137,13 @@ func TestTable(t *testing.T) {
 	if c.failures(io.Discard) == nil {
 		t.Error("a failure of this tree didn't fail the run")
 	}
-	got := unpadded(c.table(mainPart) + c.revisionTable("old"))
+	got := unpadded(c.table(mainPart) + c.table(memoryPart) + c.revisionTable("old"))
 	for _, want := range []string{
 		"| sets/s, 64 callers | 400 | 200 | 2.0 (2.0–2.0) | 250 | 500 |",
 		"| gets/s, 64 callers | failed | – | – |",
-		"| 200,000 files: nodes, peak MB | 200 | 100 | **0.50** | – | – |",
+		"| 200,000 files, peak MB | 200 | 100 | **0.50** |",
 		"| set-64 | 400 | 500 | **0.80** (0.80–0.80) | 250 | 200 | **0.80** (0.80–0.80) |",
-		"| memory | 200 | failed | – |",
+		"| memory-peak | 200 | failed | – |",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is missing:\n%s", want, got)

@@ -5,7 +5,7 @@
 // the same disk. The works are divided into groups. For each group, every system starts
 // fresh servers, one system after another. A round runs all groups, and rounds repeat. So
 // the systems alternate every few minutes, and a machine that becomes slower affects all
-// of them. README.md has the commands.
+// of them. Only the works of memory.go run at the same time. README.md has the commands.
 //
 // The load shares the machine with the servers, so its own cost is part of the
 // measurement. caller describes what the load does for each call, and -profile
@@ -18,7 +18,7 @@
 //
 //	go run . table -list
 //	go run . table -rows 'get-|list' -revs HEAD~1 -etcd=false -for 3s
-//	go run . table -rows memory -rounds 1 -etcd=false -profile /tmp/p
+//	go run . table -rows memory-peak -rounds 1 -etcd=false -profile /tmp/p
 //	go tool pprof -top /tmp/p/memory.doozer/leader.cpu.*
 //
 // rows.go lists the rows. compare.go runs them in batches (batch.go), with the programs
@@ -41,6 +41,7 @@
 //     and etcd.
 //   - doozer-keys and etcd-tls are doozer and etcd-spread with TLS on the ports of
 //     clients and peers, and certificates on both sides.
+//   - etcd-compacting is etcd-spread with automatic compaction.
 //   - doozer-etcd is doozer through its etcd port, with the clients of etcd-spread.
 //   - caller and callers make the calls. throughput.go has callers that wait for
 //     each response, latency.go callers with a fixed rate.

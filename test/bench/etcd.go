@@ -17,20 +17,27 @@ import (
 // etcd is the etcd server of the version in go.mod, used through its Go client.
 // Each client has one connection to the leader, which saves a hop. If spread is
 // set, the clients are distributed over all servers instead. If secure is set, all
-// ports use etcd's TLS. If http is set, clients use the JSON gateway.
+// ports use etcd's TLS. If http is set, clients use the JSON gateway. If compact is set, the
+// servers drop old revisions, which by default they never do.
 type etcd struct {
-	spread bool
-	secure bool
-	http   bool
-	tls    *tls.Config // of clients, if secure is set
-	addrs  []string    // for clients
-	peers  []string
-	net    *network
+	compact bool
+	spread  bool
+	secure  bool
+	http    bool
+	tls     *tls.Config // of clients, if secure is set
+	addrs   []string    // for clients
+	peers   []string
+	net     *network
 	servers
 }
 
+// etcdRetention is the time for which a compacting etcd keeps revisions, and its interval.
+const etcdRetention = 10 * time.Second
+
 func (e *etcd) name() string {
 	switch {
+	case e.compact:
+		return "etcd-compacting"
 	case e.secure && e.spread:
 		return "etcd-tls"
 	case e.secure:
@@ -77,6 +84,9 @@ func (e *etcd) start(bin, dir string, n int) error {
 		if e.tls, flags, err = etcdTLS(dir); err != nil {
 			return err
 		}
+	}
+	if e.compact {
+		flags = append(flags, "--auto-compaction-retention", etcdRetention.String())
 	}
 	for i := range n {
 		name := fmt.Sprintf("n%d", i)

@@ -47,7 +47,7 @@ func (p *fileSet) fill(s system) (figures, error) {
 		began := all.now()
 		for k := int(next.Add(1) - 1); k < n && all.phase.Load() != over; k = int(next.Add(1) - 1) {
 			c.callStart.Store(began)
-			if err := c.conn.set(c.ctx, p.paths[k], p.value); err != nil {
+			if err := c.conn.set(c.ctx, p.paths[k], nextValue(p.size)); err != nil {
 				all.abort(err)
 				return
 			}

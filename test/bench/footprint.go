@@ -10,26 +10,10 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 )
 
-// Works that measure what files and programs cost while nothing happens.
+// Works that measure what programs cost while nothing happens.
 
 // heartbeatInterval is the time between two heartbeats of a program's session.
 const heartbeatInterval = session.DefaultTTL / 3
-
-// storeMemory loads many files, and measures the servers' peak memory.
-func storeMemory(s system, o *options) (figures, error) {
-	stop := o.startProfiles(s)
-	defer stop()
-	if err := o.manyFiles().fillOnce(s); err != nil {
-		return nil, err
-	}
-	for i := range s.nodes() {
-		if err := awaitCaughtUp(s, i); err != nil {
-			return nil, err
-		}
-	}
-	peak, err := peakMB(pidsOf(s))
-	return figures{"peak MB": peak}, err
-}
 
 // idlePrograms measures programs that each have a client, a watch and a session, and
 // the servers that they use. Afterwards every watch and session must still work.
@@ -99,10 +83,13 @@ func pidsOf(s system) []int {
 }
 
 // peakMB returns the sum of the processes' highest resident memory.
-func peakMB(pids []int) (float64, error) {
+func peakMB(pids []int) (float64, error) { return memoryMB(pids, "VmHWM") }
+
+// memoryMB returns the sum of a field of the processes' status.
+func memoryMB(pids []int, name string) (float64, error) {
 	var total float64
 	for _, pid := range pids {
-		kb, err := strconv.ParseFloat(strings.TrimSuffix(field(fmt.Sprintf("/proc/%d/status", pid), "VmHWM"), " kB"), 64)
+		kb, err := strconv.ParseFloat(strings.TrimSuffix(field(fmt.Sprintf("/proc/%d/status", pid), name), " kB"), 64)
 		if err != nil {
 			return 0, fmt.Errorf("memory of process %d: %w", pid, err)
 		}

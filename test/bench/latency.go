@@ -34,22 +34,22 @@ const (
 
 // loader is a conn that can write many files at once.
 type loader interface {
-	setAll(ctx context.Context, keys []string, value []byte) error
+	setAll(ctx context.Context, keys []string, size int) error
 }
 
-func (c *doozerConn) setAll(ctx context.Context, keys []string, value []byte) error {
+func (c *doozerConn) setAll(ctx context.Context, keys []string, size int) error {
 	var ops []client.Op
 	for _, key := range keys {
-		ops = append(ops, client.SetOp(key, value))
+		ops = append(ops, client.SetOp(key, nextValue(size)))
 	}
 	_, err := c.Txn(ctx, client.Txn{Do: ops})
 	return err
 }
 
-func (c *etcdConn) setAll(ctx context.Context, keys []string, value []byte) error {
+func (c *etcdConn) setAll(ctx context.Context, keys []string, size int) error {
 	var ops []clientv3.Op
 	for _, key := range keys {
-		ops = append(ops, clientv3.OpPut(key, text(value)))
+		ops = append(ops, clientv3.OpPut(key, text(nextValue(size))))
 	}
 	_, err := c.Txn(ctx).Then(ops...).Commit()
 	return err
@@ -64,7 +64,7 @@ func (o *options) loadSteadyFiles(c conn) (*fileSet, error) {
 	g, ctx := errgroup.WithContext(context.Background())
 	g.SetLimit(8)
 	for keys := range slices.Chunk(p.paths, loadTxn) {
-		g.Go(func() error { return c.(loader).setAll(ctx, keys, p.value) })
+		g.Go(func() error { return c.(loader).setAll(ctx, keys, p.size) })
 	}
 	if err := g.Wait(); err != nil {
 		return nil, err
@@ -112,7 +112,7 @@ func steadyCalls(s system, o *options, during func() error) (figures, error) {
 		c := cs[i/2%len(cs)]
 		key := p.paths[i*7919%len(p.paths)] // scattered
 		if i%2 == 0 {
-			err = c.set(ctx, key, p.value)
+			err = c.set(ctx, key, nextValue(p.size))
 		} else {
 			err = c.get(ctx, key)
 		}

@@ -103,11 +103,18 @@ func (c *comparison) block(name, old string) (string, bool) {
 	switch name {
 	case "run":
 		return run, true
-	case mainPart, millionPart, backupPart, morePart:
+	case mainPart, memoryPart, millionPart, backupPart, morePart:
+		var note string
 		if name == c.onlyPart() { // the block "run" describes another run
-			return fmt.Sprintf("%s\n%sRounds: %d.\n", c.table(name), run, c.rounds), true
+			note = fmt.Sprintf("%sRounds: %d.\n", run, c.rounds)
 		}
-		return c.table(name), true
+		if name == memoryPart {
+			note += wrap("", c.memoryMethod())
+		}
+		if note != "" {
+			note = "\n" + note
+		}
+		return c.table(name) + note, true
 	case "redis":
 		return c.redisTable() + "\n" + wrap("", c.redisMethod()), true
 	case "method":
@@ -130,19 +137,24 @@ func (c *comparison) method() []string {
 		`A ratio is the geometric mean of the ratios within each round, so it can differ from the ratio of
 		the medians. Its 95 % confidence interval follows in parentheses. If that includes 1, the table
 		says "no clear difference" instead.`,
-		fmt.Sprintf(`A rate is measured for %v after a warm-up of %v, on $keys files of %d bytes, or on %d
+		fmt.Sprintf(`A rate is measured for %v after a warm-up of %v, on $keys files of %d random bytes, or on %d
 		of 64 KiB. Each caller waits for its response. 64 callers share 16 connections, and 1000 share 100.
 		A list returns names without values.`, c.For, c.Warm, tableValue, largeFiles),
 		`Doozer's callers use the leader. For etcd, rows with many callers run twice: with callers at the leader,
 		and spread over the nodes. The better rate counts. The clients of doozer's etcd port are spread.`,
-		`Memory is the highest resident memory of each process since its start, summed over the three nodes.
-		1000 callers write the $files files.`,
+		`Peak memory is the highest resident memory of each process, summed over the three nodes.`,
 		fmt.Sprintf(`Each idle program has its own client, a watch, and a session or lease with a TTL of %v.
 		They share a process, and are observed for %v.`, lockTTL, c.Idle),
 		`An outage is the longest time between two successful writes of 12 callers. The leader hangs by
 		SIGSTOP, so its connections stay open. The election timeouts are the defaults: 500 ms for doozer,
 		and 1,000 ms for etcd. So the row of the hung leader mostly compares these settings.`,
 	}
+}
+
+// memoryMethod returns the method of memoryPart.
+func (c *comparison) memoryMethod() string {
+	return fmt.Sprintf(`1000 callers write; the nodes then rest for %.0f minutes. A full history is %d rewrites
+	of each file, with 1 KiB. Etcd compacts never, or every %v.`, c.Rest.Minutes(), rewrites, etcdRetention)
 }
 
 // wrap returns text as a paragraph of pageWidth columns. The first line begins with

@@ -70,8 +70,8 @@ func TestThePageHasAllRows(t *testing.T) {
 	}
 	long := [2]time.Duration{11 * time.Second, 12 * time.Second}
 	for _, r := range redisRows {
-		for _, system := range []string{agents, sentinels} {
-			c.failovers = append(c.failovers, failoverResult{r.fault, system, c.trials, 0, 0, long, long, long, 5000, 4000, 5000, 4000})
+		for _, system := range []string{agents, sentinels, laggedSentinels} {
+			c.failovers = append(c.failovers, failoverResult{r.fault, system, c.trials, 0, 0, long, long, long, 5000, 4000, 5000, 4000, long[0], long[0]})
 		}
 	}
 	for range 2 { // the second time replaces the first

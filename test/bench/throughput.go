@@ -14,7 +14,7 @@ type call func(c *caller, b *workload) error
 // calls are the operations of throughput work.
 var calls = map[string]call{
 	"set": func(c *caller, b *workload) error {
-		return c.conn.set(c.ctx, b.key(c), b.value)
+		return c.conn.set(c.ctx, b.key(c), nextValue(b.size))
 	},
 	"get": func(c *caller, b *workload) error {
 		return c.conn.get(c.ctx, b.key(c))
@@ -27,7 +27,7 @@ var calls = map[string]call{
 		return err
 	},
 	"set-one": func(c *caller, b *workload) error {
-		return c.conn.set(c.ctx, b.paths[0], b.value)
+		return c.conn.set(c.ctx, b.paths[0], nextValue(b.size))
 	},
 	"first":          readFirst,
 	"first-changing": changeAndReadFirst,
@@ -52,7 +52,7 @@ func changeAndReadFirst(c *caller, b *workload) error {
 	if _, err := conn.Delete(c.ctx, key); err != nil {
 		return err
 	}
-	if err := conn.set(c.ctx, key, b.value); err != nil {
+	if err := conn.set(c.ctx, key, nextValue(b.size)); err != nil {
 		return err
 	}
 	return readFirst(c, b)
@@ -68,14 +68,14 @@ func keyPath(prefix string, i int) string { return fmt.Sprintf("%s/%d/%d", prefi
 type fileSet struct {
 	paths []string
 	dirs  []string // the directories with dirKeys files
-	value []byte   // the value to write
+	size  int      // of each value
 	// filled is set by fillOnce.
 	filled bool
 }
 
 // newFileSet returns a set of n files below prefix. It doesn't write them.
-func newFileSet(prefix string, n, value int) *fileSet {
-	p := &fileSet{value: make([]byte, value)}
+func newFileSet(prefix string, n, size int) *fileSet {
+	p := &fileSet{size: size}
 	for i := range n {
 		p.paths = append(p.paths, keyPath(prefix, i))
 	}
