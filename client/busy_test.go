@@ -286,6 +286,7 @@ func TestFewerProgressMarks(t *testing.T) {
 		{"no longer crowded", 5 * time.Second, 0, nil, 1800 * time.Millisecond, 2800 * time.Millisecond},
 		{"too long", 0, time.Hour, nil, 5800 * time.Millisecond, 10800 * time.Millisecond},
 		{"Progress", 0, 5 * time.Second, []WatchOption{Progress(func(int64) {})}, 1800 * time.Millisecond, 2800 * time.Millisecond},
+		{"Resynced", 0, 5 * time.Second, []WatchOption{Resynced(func(_, _ int64) {})}, 5800 * time.Millisecond, 10800 * time.Millisecond},
 		{"NoResync", 0, 5 * time.Second, []WatchOption{NoResync()}, 1800 * time.Millisecond, 2800 * time.Millisecond},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -294,9 +295,8 @@ func TestFewerProgressMarks(t *testing.T) {
 				d := newDialer()
 				c.nodes[0].progressMs.Store(uint32(tt.first.Milliseconds()))
 				cl := c.atLeader(t, d.option())
-				mayResync := Resynced(func(_, _ int64) {})
-				follow(t, cl, mayResync)
-				follow(t, cl, append(tt.opts, mayResync)...)
+				follow(t, cl)
+				follow(t, cl, tt.opts...)
 				c.nodes[0].progressMs.Store(uint32(tt.later.Milliseconds()))
 				simtime.Sleep(40 * time.Second) // the next read of the members is 20 s away
 				if dials, _ := d.count(c.nodes...); dials != 1 {
@@ -313,6 +313,30 @@ func TestFewerProgressMarks(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A crowded node confirms the copy of a Follower every five seconds, and Age tells so.
+func TestFollowAtACrowdedNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		f, err := Follow(t.Context(), c.atLeader(t), "/app/*")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		for _, interval := range []time.Duration{5 * time.Second, time.Second} {
+			c.nodes[0].progressMs.Store(uint32(interval.Milliseconds()))
+			simtime.Sleep(10 * time.Second)
+			var oldest time.Duration
+			for range 100 {
+				simtime.Sleep(100 * time.Millisecond)
+				oldest = max(oldest, f.Age())
+			}
+			if oldest < interval*8/10 || oldest > interval {
+				t.Errorf("with a mark every %v, the age has reached %v", interval, oldest)
+			}
+		}
+	})
 }
 
 // Clients that need a new leader leave a crowded node one by one. That node forwards

@@ -73,6 +73,10 @@ var (
 	ErrInternal = errors.New("internal error")
 	// ErrWrongCluster: a node of another cluster responded.
 	ErrWrongCluster = route.ErrWrongCluster
+	// ErrReplaced: all addresses of the target have belonged to another cluster for 30 s, as after the
+	// store was set up again. The error also matches ErrWrongCluster. It ends watches, because a client
+	// never changes its cluster: only a new one can use the other.
+	ErrReplaced = route.ErrReplaced
 	// ErrClosed: the client is closed.
 	ErrClosed = route.ErrClosed
 	// ErrBadTarget: the target passed to Open is invalid.

@@ -33,7 +33,14 @@ const (
 	// listPage is the page size of List and Walk, in entries.
 	listPage = 1000
 	// followPause is the time after which Follow reads again after a gap or a transient error.
-	followPause = 250 * time.Millisecond
+	// After denials and other errors, the pause grows to maxFollowPause.
+	followPause    = 250 * time.Millisecond
+	maxFollowPause = 5 * time.Second
+	// Follow starts with its cache file if the store has not responded within cachePatience. It writes
+	// the file at most every cachePause and, so that its age stays true, at least every cacheRefresh.
+	cachePatience = time.Second
+	cachePause    = time.Second
+	cacheRefresh  = 5 * time.Minute
 
 	// While a node sends a backup, the client pings it after backupPing without
 	// data, and closes the connection if there is no reply within backupSilence.

@@ -118,7 +118,11 @@ func (c *Client) keyRenewed(err error, generation uint64) bool {
 //
 // A timeout counts if the call was waiting for a node to respond. It doesn't count if
 // the call was waiting for something else, such as a change, a lock or a future rev.
+// ErrReplaced never counts.
 func Unavailable(err error) bool {
+	if errors.Is(err, ErrReplaced) {
+		return false
+	}
 	return isAny(err, ErrUnreachable, ErrNoQuorum, ErrOverloaded, ErrStopping, ErrQuarantined,
 		ErrUnknownOutcome, ErrClientExpired, errUnserved)
 }
@@ -143,7 +147,7 @@ func unserved(cause error) error {
 // ErrRevMismatch. It also returns false after ErrUnknownOutcome, because the write
 // may have been applied already: read the data before writing again.
 func Retryable(err error) bool {
-	if isAny(err, ErrUnknownOutcome, ErrClosed, context.Canceled) {
+	if isAny(err, ErrUnknownOutcome, ErrReplaced, ErrClosed, context.Canceled) {
 		return false
 	}
 	return Unavailable(err) || errors.Is(err, context.DeadlineExceeded)

@@ -237,7 +237,8 @@ func membersOf(list []*doozerpb.Member) []Member {
 	for _, m := range list {
 		members = append(members, Member{
 			ID: m.GetId(), Name: m.GetName(), Addr: m.GetAddr(), PeerAddr: m.GetPeerAddr(),
-			Voter: m.GetVoter(), Match: m.GetMatch(), Connected: m.GetConnected(), Version: m.GetVersion(), Trouble: m.GetTrouble(),
+			Voter: m.GetVoter(), Match: m.GetMatch(), Connected: m.GetConnected(), Relayed: m.GetRelayed(),
+			Version: m.GetVersion(), Trouble: m.GetTrouble(),
 			Silent: time.Duration(m.GetSilentMs()) * time.Millisecond,
 		})
 	}

@@ -127,8 +127,10 @@ type Member struct {
 	// Match is the highest log index known to be stored on the member. Only the
 	// leader knows it. It is 0 in the status of other nodes.
 	Match uint64
-	// Connected reports whether the responding node is connected to the member.
+	// Connected reports whether the responding node is connected to the member, and
+	// Relayed that it reaches the member only through other nodes.
 	Connected bool
+	Relayed   bool
 	// Trouble describes a problem between the responding node and the member, such
 	// as a data directory that lost data. It is empty if there is no problem.
 	Trouble string
@@ -188,7 +190,7 @@ type NodeStatus struct {
 	// Change is set by the leader only. It describes how the leader is changing the
 	// members, or what prevents a change. It is empty if no change is needed.
 	Change string
-	// Footprint is zero if the caller may not read all files, or the node is older.
+	// Footprint is zero if the caller may not read all files.
 	Footprint Footprint
 }
 

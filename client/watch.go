@@ -13,9 +13,8 @@ import (
 
 // Watch yields the changes of the files that match glob, until the consumer stops
 // or ctx is done. It yields every change exactly once and in order of rev, even if
-// nodes fail. If no node is available, Watch waits for one. Without From or
-// Snapshot, it starts after the current rev. If it fails, the error is the last
-// element.
+// nodes fail. If no node is available, Watch waits for one, but see ErrReplaced. Without From
+// or Snapshot, it starts after the current rev. If it fails, the error is the last element.
 //
 // # Gaps
 //
@@ -65,7 +64,8 @@ type Watcher struct {
 	glob string
 	cfg  WatchConfig
 	view view
-	// expectsGaps: the caller has the option NoResync, and needs no advice after a gap.
+	// expectsGaps: the caller has the option NoResync, and needs no advice after a gap. Such
+	// callers wait for locks and the like, so frequent marks let them leave a hung node soon.
 	expectsGaps bool
 
 	life context.Context
@@ -284,8 +284,8 @@ func (w *Watcher) connect(ctx context.Context) error {
 		return err
 	}
 	req := w.view.request(w.glob, w.cfg)
-	// Marks also advance the position. An old position may end a watch that can't resync.
-	if w.cfg.Progress == nil && !w.cfg.NoResync {
+	needsMarks := (w.cfg.Progress != nil || w.expectsGaps) && !w.cfg.rareMarks
+	if !needsMarks {
 		req.MaxProgressMs = uint32(maxWatchProgress.Milliseconds())
 	}
 	q := newWatchQueue(conn, req.Local)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/internal/leader"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
@@ -55,7 +54,7 @@ func Try(ctx context.Context, s *session.Session, name, text string) (*Leadershi
 func compete(ctx context.Context, s *session.Session, name, text string,
 	enter func(context.Context, *session.Session, line.Spec) (*line.Place, error)) (*Leadership, error) {
 	for {
-		p, err := enter(ctx, s, line.Spec{Name: name, Mode: leader.Mode, Why: text})
+		p, err := enter(ctx, s, line.Spec{Name: name, Mode: line.ElectionMode, Why: text})
 		if err != nil {
 			return nil, fmt.Errorf("election %s: %w", name, err)
 		}
@@ -93,7 +92,7 @@ func (l *Leadership) announce(ctx context.Context, text string) error {
 // unpublish deletes the text that a dead leader may have left.
 func (l *Leadership) unpublish(ctx context.Context) error {
 	l.unpublished.Store(true)
-	_, err := l.Txn(ctx, client.Txn{Do: []client.Op{client.DelOp(leader.Path(l.name))}})
+	_, err := l.Txn(ctx, client.Txn{Do: []client.Op{client.DelOp(line.ValuePath(l.name))}})
 	if errors.Is(err, client.ErrNotExist) {
 		return nil
 	}
@@ -102,7 +101,7 @@ func (l *Leadership) unpublish(ctx context.Context) error {
 
 // Proclaim replaces the published text for the rest of the term.
 func (l *Leadership) Proclaim(ctx context.Context, text string) error {
-	_, err := l.Set(ctx, leader.Path(l.name), leader.Encode(l.Term(), text))
+	_, err := l.Set(ctx, line.ValuePath(l.name), line.EncodeValue(l.Term(), text))
 	if !errors.Is(err, client.ErrTooLarge) {
 		l.unpublished.Store(false)
 	}
@@ -162,7 +161,7 @@ func (l *Leadership) Resign(ctx context.Context) error {
 	if l.unpublished.Load() {
 		return l.wrap(l.place.Release(ctx))
 	}
-	return l.wrap(l.place.Release(ctx, client.DelOp(leader.Path(l.name))))
+	return l.wrap(l.place.Release(ctx, client.DelOp(line.ValuePath(l.name))))
 }
 
 func (l *Leadership) wrap(err error) error {

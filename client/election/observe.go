@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/internal/leader"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
@@ -47,7 +46,7 @@ func followLeader(ctx context.Context, st session.Store, name string, yield func
 	}
 	// A glob would just match nothing if the name belongs to "doozer run", which has a
 	// directory at this path.
-	path := leader.Path(name)
+	path := line.ValuePath(name)
 	if _, err := st.Get(ctx, path); err != nil && !errors.Is(err, client.ErrNotExist) {
 		return err
 	}
@@ -69,7 +68,7 @@ func followLeader(ctx context.Context, st session.Store, name string, yield func
 // leaderOf decodes the file that names the leader. It returns no leader if the file
 // is missing or invalid.
 func leaderOf(f client.File) Leader {
-	term, text := leader.Decode(f.Value)
+	term, text := line.DecodeValue(f.Value)
 	if term == 0 {
 		return Leader{}
 	}
@@ -169,7 +168,7 @@ func entryOf(ctx context.Context, st session.Store, name string, term int64) (li
 // endTerm waits until the leader of a term has died. Then it deletes the leader's
 // entry and value, unless another client has done so.
 func endTerm(ctx context.Context, st session.Store, name string, term int64) error {
-	path := leader.Path(name)
+	path := line.ValuePath(name)
 	for {
 		e, err := entryOf(ctx, st, name, term)
 		if err == nil && e.Path != "" {

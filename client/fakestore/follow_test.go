@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -157,6 +158,22 @@ func TestStepsOfSnapshots(t *testing.T) {
 		st.Restore(1)
 		if step := <-steps; step.Rev != st.Rev() || !slices.ContainsFunc(step.Events, func(ev client.Event) bool { return ev.Del }) {
 			t.Errorf("the resync is %+v", step)
+		}
+	})
+}
+
+func TestFollowRefusesDirectory(t *testing.T) {
+	onBoth(t, func(t *testing.T, c api) {
+		setBoth(t, c, "1")
+		for path, advice := range map[string]string{"/app": "follow /app/**", "/app/a": "", "/app/missing": "", "/app/a/below": ""} {
+			f, err := client.Follow(t.Context(), c, path)
+			if err == nil {
+				f.Close()
+			}
+			isRefused := errors.Is(err, client.ErrIsDir) && strings.HasSuffix(err.Error(), advice)
+			if advice == "" && err != nil || advice != "" && !isRefused {
+				t.Errorf("%s: %v", path, err)
+			}
 		}
 	})
 }

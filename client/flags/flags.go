@@ -3,12 +3,10 @@ package flags
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,9 +14,9 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/internal/recipe"
-	"github.com/doozer-store/doozer/client/internal/saved"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/internal/sys/cachefile"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
@@ -64,6 +62,7 @@ type Flags struct {
 	st    session.Store
 	group string
 	cfg   Config
+	cache cachefile.File // its name is empty, because all groups have the same flags
 
 	stop context.CancelFunc
 	wg   sync.WaitGroup // for run and its helpers
@@ -115,6 +114,7 @@ func Open(ctx context.Context, st session.Store, group string, cfg Config) (*Fla
 	cfg.TTL = cmp.Or(cfg.TTL, session.DefaultTTL)
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	f := &Flags{st: st, group: group, cfg: cfg, reportDue: make(chan struct{}, 1), settings: make(map[any]any)}
+	f.cache = cachefile.New(cfg.Snapshot, "", st)
 	life, stop := context.WithCancel(context.Background())
 	f.stop = stop
 	f.wg.Go(func() { f.run(life) })
@@ -190,9 +190,7 @@ func (f *Flags) run(ctx context.Context) {
 			case <-life.Done():
 			}
 		})
-		for life.Err() == nil {
-			f.handleError(life, f.follow(life, file))
-		}
+		f.follow(life, file)
 		cancel()
 	}
 }
@@ -210,58 +208,78 @@ func (f *Flags) openSession(ctx context.Context) *session.Session {
 	return nil
 }
 
-// handleError logs an error and waits before the next attempt.
+// handleError records an error and waits before the next attempt.
 func (f *Flags) handleError(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return
 	}
 	if !recipe.Transient(err) && !errors.Is(err, session.ErrLost) {
-		f.cfg.Logger.Warn("can't follow the flags", "group", f.group, "reason", err)
-		f.mu.Lock()
-		f.err = err
-		f.changed.Notify()
-		f.mu.Unlock()
+		f.fail(err)
 	}
 	recipe.Pause(ctx)
 }
 
-// follow applies changes until ctx is done or the watch fails. file is the file in
+// fail logs an error that is no outage, and passes it to Open.
+func (f *Flags) fail(err error) {
+	f.cfg.Logger.Warn("can't follow the flags", "group", f.group, "reason", err)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.err = err
+	f.changed.Notify()
+}
+
+// follow applies changes until ctx is done or the session is lost. file is the file in
 // which this program reports what it has seen. It exists before the first read of
 // the flags. So if a caller of Await doesn't see this file, the first read includes
 // the caller's change.
-func (f *Flags) follow(ctx context.Context, file *owned.File) error {
+func (f *Flags) follow(ctx context.Context, file *owned.File) {
 	var wg sync.WaitGroup
-	defer wg.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	span, err := file.Life().Span(ctx)
-	if err != nil {
-		return err
+	var stop context.CancelFunc // of the goroutines in wg; nil while the program is disconnected
+	disconnect := func() {
+		if stop != nil {
+			stop()
+			wg.Wait()
+			stop = nil
+		}
 	}
-	l := &link{file.Life(), span}
-	connected := false
-	for v, err := range client.Views(ctx, f.st, Dir+"/*") {
+	defer disconnect()
+	for v, err := range client.FollowViews(ctx, f.st, Dir+"/*") {
+		switch {
+		case err != nil:
+			disconnect()
+			f.fail(err)
+			continue
+		case stop != nil:
+			f.use(v, nil)
+			continue
+		}
+		span, err := file.Life().Span(ctx)
 		if err != nil {
-			return err
+			return
 		}
-		texts := make(map[string]text, len(v.Files))
-		for _, file := range v.Files {
-			texts[file.Path[len(Dir)+1:]] = text{string(file.Value), file.Rev}
-		}
-		f.mu.Lock()
-		f.apply(v.Rev, texts)
-		if !connected {
-			f.setLink(l) // before f.mu is released, so that Connected is true when Open returns
-		}
-		f.mu.Unlock()
-		f.saveSnapshot()
-		if !connected {
-			connected = true
-			wg.Go(func() { f.connect(ctx, l) })
-			wg.Go(func() { f.sendReports(ctx, file) })
-		}
+		l := &link{file.Life(), span}
+		f.use(v, l)
+		connected, cancel := context.WithCancel(ctx)
+		stop = cancel
+		wg.Go(func() { f.connect(connected, l) })
+		wg.Go(func() { f.sendReports(connected, file) })
 	}
-	return nil
+}
+
+// use applies and saves the flags in v. Unless l is nil, it becomes the link at the same time, so
+// that Connected is true when Open returns.
+func (f *Flags) use(v client.View, l *link) {
+	texts := make(map[string]text, len(v.Files))
+	for _, file := range v.Files {
+		texts[file.Path[len(Dir)+1:]] = text{string(file.Value), file.Rev}
+	}
+	f.mu.Lock()
+	f.apply(v.Rev, texts)
+	if l != nil {
+		f.setLink(l)
+	}
+	f.mu.Unlock()
+	f.saveSnapshot(v.Rev, texts)
 }
 
 // connect keeps f.link up to date until ctx is done. l is the first link; each new
@@ -310,78 +328,4 @@ func (f *Flags) apply(rev int64, texts map[string]text) {
 		f.changed.Notify()
 	}
 	sleep.Wake(f.reportDue)
-}
-
-// maxSnapshot is the maximum size of a local copy. It is enough for thousands of
-// flags.
-const maxSnapshot = 16 << 20
-
-// snapshot is the content of the local copy.
-type snapshot struct {
-	V     int                     `json:"v"`
-	Rev   int64                   `json:"rev"`
-	Flags map[string]snapshotText `json:"flags"`
-}
-
-type snapshotText struct {
-	Text []byte `json:"text"` // may not be valid UTF-8
-	Rev  int64  `json:"rev"`
-}
-
-const snapshotVersion = 1
-
-// loadSnapshot uses the local copy if no values are known yet. It reports whether
-// values are known afterwards.
-func (f *Flags) loadSnapshot() bool {
-	c, err := f.readSnapshot()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	switch {
-	case f.known:
-		return true
-	case err == nil:
-		texts := make(map[string]text)
-		for name, t := range c.Flags {
-			texts[name] = text{string(t.Text), t.Rev}
-		}
-		f.apply(c.Rev, texts)
-		return true
-	case !errors.Is(err, os.ErrNotExist):
-		f.cfg.Logger.Warn("can't use the local copy of the flags", "reason", err)
-	}
-	return false
-}
-
-func (f *Flags) readSnapshot() (c snapshot, err error) {
-	if f.cfg.Snapshot == "" {
-		return c, os.ErrNotExist
-	}
-	body, err := saved.Read(f.cfg.Snapshot, maxSnapshot)
-	if err != nil {
-		return c, err
-	}
-	if err := json.Unmarshal(body, &c); err != nil {
-		return c, fmt.Errorf("%s: %w", f.cfg.Snapshot, err)
-	}
-	if c.V != snapshotVersion {
-		return c, fmt.Errorf("%s has version %d, but this program supports version %d", f.cfg.Snapshot, c.V, snapshotVersion)
-	}
-	return c, nil
-}
-
-// saveSnapshot writes the local copy. If that fails, it only logs the error.
-func (f *Flags) saveSnapshot() {
-	if f.cfg.Snapshot == "" {
-		return
-	}
-	c := snapshot{V: snapshotVersion, Flags: make(map[string]snapshotText)}
-	f.mu.Lock()
-	c.Rev = f.rev
-	for name, t := range f.texts {
-		c.Flags[name] = snapshotText{[]byte(t.text), t.rev}
-	}
-	f.mu.Unlock()
-	if err := saved.Write(f.cfg.Snapshot, recipe.JSON(c)); err != nil {
-		f.cfg.Logger.Warn("can't write the local copy of the flags", "reason", err)
-	}
 }

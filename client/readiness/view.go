@@ -123,10 +123,12 @@ func (v *view) nodeProblem(m client.Member) string {
 func (v *view) linkProblem(m client.Member) string {
 	n := v.nodes[m.ID]
 	for _, peer := range v.voters {
-		connected := slices.ContainsFunc(n.Members, func(to client.Member) bool { return to.ID == peer.ID && to.Connected })
-		// The protocol has no field for a relay, so this is the text of Member.LinkWarning.
-		relayed := strings.Contains(n.Warning, fmt.Sprintf("the link from %s to %s at ", n.Name, peer.Name))
-		if !connected || relayed {
+		direct := slices.ContainsFunc(n.Members, func(to client.Member) bool {
+			return to.ID == peer.ID && to.Connected && !to.Relayed
+		})
+		// A node of 0.8.0 doesn't set Relayed, and only warns.
+		warned := strings.Contains(n.Warning, fmt.Sprintf("the link from %s to %s at ", n.Name, peer.Name))
+		if !direct || warned {
 			return "has no direct link to " + peer.Name
 		}
 	}

@@ -43,6 +43,7 @@ func TestView(t *testing.T) {
 		{func(n nodes) { n[1].DiskFree, n[1].Warning = 1<<20, "make room" }, "b (2) has a full disk, and may exit at any write"},
 		{func(n nodes) { n[3].DiskFree, n[3].Warning = 0, "make room" }, yes},
 		{func(n nodes) { n[2].Members[1].Connected = false }, "c (3) has no direct link to b"},
+		{func(n nodes) { n[2].Members[1].Relayed = true }, "c (3) has no direct link to b"},
 		{func(n nodes) { n[1].Reachable = false }, "b (2) does not answer this machine"},
 		{func(n nodes) { n[1].ID = 9 }, "b (2) does not answer this machine"},
 		{func(n nodes) { n[1].NotReady = "stopping" }, "b (2) is not ready: stopping"},

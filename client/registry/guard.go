@@ -29,7 +29,7 @@ func guardService(s *session.Session, name string) (release func()) {
 	if g == nil {
 		ctx, stop := context.WithCancel(context.Background())
 		g = &guard{stop: stop}
-		g.running.Go(func() { owned.NewGuard(s.Store(), s.ID, new(owned.Brake).Wait).Run(ctx, dirOf(name)) })
+		g.running.Go(func() { owned.NewGuard(s.Store(), s.ID, new(owned.Brake).Wait).Run(ctx, dirOf(name), nil) })
 		all.byService[name] = g
 	}
 	g.members++

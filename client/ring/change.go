@@ -60,7 +60,8 @@ func read(ctx context.Context, c *client.Client, name string, opts ...client.Rea
 // Edit changes the file of a ring atomically. It reads the file, calls fn to change
 // it, and writes it back. If another client has written the file in the meantime,
 // Edit starts again, so fn may be called several times, each time with a new File.
-// If fn fails, Edit returns its error and writes nothing.
+// If fn fails, Edit returns its error and writes nothing. While a node is down, Edit also
+// refuses a change that would take its slots from the nodes that serve them.
 //
 // Edit returns the rev of the change. If fn changed nothing, it returns the rev of
 // the file. opts may contain a client.Message but no conditions.
@@ -73,12 +74,16 @@ func Edit(ctx context.Context, c *client.Client, name string, fn func(*File) err
 		if err != nil {
 			return 0, err
 		}
+		old := f.Clone()
 		if err := fn(f); err != nil {
 			return 0, err
 		}
 		after, err := f.Encode()
 		if err != nil || bytes.Equal(before, after) {
 			return rev, err
+		}
+		if err := checkStandIns(old, f); err != nil {
+			return 0, err
 		}
 		changed, err := c.Set(ctx, Dir+"/"+name, after, append(opts[:len(opts):len(opts)], client.IfRev(rev))...)
 		if !errors.Is(err, client.ErrRevMismatch) || try == maxEditAttempts {

@@ -47,8 +47,11 @@ func (f *File) Add(name string, s Spec) error {
 }
 
 // Remove removes a node, even if it is the last one. In a stored ring, any other node
-// must own no slots, or be down. Slots that were moving from the node go to their
-// destination. Its other slots are distributed over the remaining nodes.
+// must own no slots, or be down. The slots of a node that is down stay with the nodes that
+// serve them, and the moves that balance the ring again need Take.
+//
+// In a new ring, slots that were moving from the node go to their destination. Its other
+// slots are distributed over the remaining nodes.
 func (f *File) Remove(name string) error {
 	s, err := f.node(name)
 	if err != nil {
@@ -60,16 +63,63 @@ func (f *File) Remove(name string) error {
 	if owned := formatRanges(f.Slots)[name]; f.holdsData && owned != "" && s.State != Down && len(f.Nodes) > 1 {
 		return fmt.Errorf("%s still owns the slots %s: first move them with 'drain %[1]s' and 'take', or give up their data with 'down %[1]s'", name, owned)
 	}
+	servers, err := f.servers()
+	if err != nil {
+		return err
+	}
 	delete(f.Nodes, name)
 	for i, owner := range f.Slots {
 		switch next := f.next(i); {
 		case next == name:
 			f.Next[i] = ""
+		case owner == name && f.holdsData && servers[i] != "" && servers[i] != next:
+			f.Slots[i] = servers[i]
 		case owner == name:
 			f.setOwner(i, next)
 		}
 	}
 	return f.balance(false)
+}
+
+// servers returns the node that serves each slot, or "" if there is none. That is the slot's owner,
+// unless it is down.
+func (f *File) servers() ([]string, error) {
+	r, err := New(f.Clone(), 0)
+	if err != nil {
+		return nil, err
+	}
+	names := make([]string, len(f.Slots))
+	for slot := range names {
+		if i := r.first[slot]; i != noNode {
+			names[slot] = r.nodes[i].Name
+		}
+	}
+	return names, nil
+}
+
+// checkStandIns returns an error if an edit moves slots of a node that is down from one stand-in to
+// another. The stand-ins are ranked by hash, so a change of any weight or state can do that. That is
+// accepted only if a node goes down or comes back.
+func checkStandIns(before, after *File) error {
+	isDown := func(s State) bool { return s == Down }
+	if before.count(isDown) == 0 || before.count(isDown) != after.count(isDown) || len(before.Slots) != len(after.Slots) {
+		return nil
+	}
+	old, err := before.servers()
+	if err != nil {
+		return err
+	}
+	now, err := after.servers()
+	if err != nil {
+		return err
+	}
+	for slot, owner := range after.Slots {
+		if after.Nodes[owner].State == Down && before.Nodes[owner].State == Down && old[slot] != "" && old[slot] != now[slot] {
+			return fmt.Errorf("%s serves slots of %s, which is down, and would lose them without their data: first run 'up %[2]s' or 'rm %[2]s'",
+				old[slot], owner)
+		}
+	}
+	return nil
 }
 
 // SetValue sets a node's address, or the path of the file that contains the

@@ -157,7 +157,7 @@ func TestEditStoredSlots(t *testing.T) {
 		weight a 2 => aaaaccbbbbcc/---------a-a
 		rm b => b still owns
 		down b
-		rm b => aaaaccaacacc/-----------a
+		rm b => aaaaccaaaacc
 		add d
 		drain d
 		rm d
@@ -220,7 +220,7 @@ func TestEditErrors(t *testing.T) {
 
 // Any sequence of changes to a ring of slots results in a valid file whose slots
 // are distributed evenly to within one slot. Each change moves as few slots as
-// possible. In a stored ring, a working node loses slots only by Take.
+// possible. In a stored ring, a slot gets an owner that did not serve it only by Take.
 func TestEditProperties(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
 	for seed := range uint64(40) {
@@ -243,9 +243,13 @@ func TestEditProperties(t *testing.T) {
 				continue
 			}
 			if g.holdsData && words[0] != "take" && len(g.Nodes) > 0 {
+				servers, err := f.servers()
+				if err != nil {
+					t.Fatal(err)
+				}
 				for i, owner := range f.Slots {
-					if g.Slots[i] != owner && f.Nodes[owner].State != Down {
-						t.Fatalf("seed %d, step %d, %v: %s has lost slot %d without a take", seed, step, words, owner, i)
+					if g.Slots[i] != owner && g.Slots[i] != servers[i] && servers[i] != "" {
+						t.Fatalf("seed %d, step %d, %v: %s has lost slot %d without a take", seed, step, words, servers[i], i)
 					}
 				}
 			}

@@ -44,14 +44,9 @@ const (
 	// maxEditAttempts is the number of attempts that Edit makes if other clients
 	// write the file at the same time. After that it returns client.ErrRevMismatch.
 	maxEditAttempts = 16
-	// maxSaved is the maximum size of a local copy: a ring file and a text for each
-	// ref.
-	maxSaved = 4 << 20
 	// maxRefText is the maximum size of a file that a node refers to. A larger file
 	// counts as missing.
 	maxRefText = 16 << 10
 	// defaultPatience is the default of Config.Patience.
 	defaultPatience = time.Second
-	// watchRetryDelay is the delay before a failed watch is retried.
-	watchRetryDelay = time.Second
 )

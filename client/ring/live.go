@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/sys/cachefile"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
@@ -51,10 +52,11 @@ type Status struct {
 
 // Live follows a ring in the store. It is safe for concurrent use.
 type Live struct {
-	c    *client.Client
-	name string
-	path string
-	cfg  Config
+	c     *client.Client
+	name  string
+	path  string
+	cfg   Config
+	cache cachefile.File
 
 	ring atomic.Pointer[Ring]
 
@@ -89,7 +91,7 @@ func Open(ctx context.Context, c *client.Client, name string, cfg Config) (*Live
 		cfg.Patience = defaultPatience
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	l := &Live{c: c, name: name, path: path, cfg: cfg, updates: make(chan update)}
+	l := &Live{c: c, name: name, path: path, cfg: cfg, cache: cachefile.New(cfg.Snapshot, name, c), updates: make(chan update)}
 	l.life, l.stop = context.WithCancel(context.Background())
 	l.wg.Go(l.run)
 	if err := l.await(ctx); err != nil {
@@ -263,9 +265,11 @@ func (l *Live) setText(u update) {
 	if err != nil {
 		err = fmt.Errorf("%s: %w", u.path, err)
 	}
-	s.received[u.path] = true
-	s.texts[u.path] = addr
-	l.publish(false)
+	if !s.received[u.path] || s.texts[u.path] != addr { // the follower reads the file again after a gap
+		s.received[u.path] = true
+		s.texts[u.path] = addr
+		l.publish(false)
+	}
 	l.report(u.path, err)
 }
 

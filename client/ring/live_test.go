@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/internal/saved"
+	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
@@ -206,7 +206,8 @@ func TestStartWithoutStore(t *testing.T) {
 	next := edit(t, other, "cache", func(f *File) error { return f.Add("d", Spec{Addr: "d:1"}) })
 	wait(t, l, next)
 	l.Close()
-	if saved, err := readSaved(path); err != nil || saved.Epoch != next {
+	var saved savedRing
+	if err := l.cache.Read(&saved); err != nil || saved.Epoch != next {
 		t.Errorf("the copy is %+v, %v", saved, err)
 	}
 	// A copy of another ring is ignored.
@@ -241,32 +242,15 @@ func TestSaveFails(t *testing.T) {
 	poll.Until(t, "the failure is reported", func() bool { return errors.Is(l.Status().SaveErr, os.ErrNotExist) })
 }
 
-// Any damage to the local copy is detected.
-func TestSavedDamage(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "copy")
-	if err := writeSaved(path, &savedRing{Name: "cache", Epoch: 7, Saved: time.Now(), File: []byte(goodFiles[1])}); err != nil {
-		t.Fatal(err)
-	}
-	if s, err := readSaved(path); err != nil || s.Epoch != 7 || string(s.File) != goodFiles[1] {
-		t.Fatalf("%+v, %v", s, err)
-	}
-	data, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	damaged := filepath.Join(t.TempDir(), "damaged")
-	for i := range data {
-		flipped := slices.Clone(data)
-		flipped[i] ^= 0x20
-		for _, text := range [][]byte{flipped, data[:i]} {
-			if err := os.WriteFile(damaged, text, 0o600); err != nil {
-				t.Fatal(err)
-			}
-			if s, err := readSaved(damaged); !errors.Is(err, saved.ErrDamaged) {
-				t.Fatalf("damage at byte %d of %d: %+v, %v", i, len(data), s, err)
-			}
+// A local copy without an origin still serves. Release 0.8.0 has written the one in testdata.
+func TestStartWithCopyWithoutOrigin(t *testing.T) {
+	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, s *doozertest.Cluster) {
+		s.Nodes()[0].Stop()
+		l := open(t, connect(s), "cache", Config{Snapshot: "testdata/copy-0.8.0"})
+		if a, b := l.Ring().Node("a"), l.Ring().Node("b"); a.Addr != "a:1" || b.Addr != "10.0.0.9:1" || l.Status().Saved.IsZero() {
+			t.Errorf("%+v, %+v, %+v", a, b, l.Status())
 		}
-	}
+	})
 }
 
 // Concurrent edits all succeed.

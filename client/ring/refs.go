@@ -9,7 +9,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // update is a message to run. It contains the state of a file, an error of a watch,
@@ -42,35 +41,9 @@ func (l *Live) send(ctx context.Context, u update) bool {
 // follow sends the state of a file to run, now and after each change, until ctx is
 // done or the client is closed.
 func (l *Live) follow(ctx context.Context, path string) {
-	for {
-		err := l.watch(ctx, path)
-		if ctx.Err() != nil || !l.send(ctx, update{from: ctx, path: path, err: err}) || errors.Is(err, client.ErrClosed) {
-			return
-		}
-		_ = sleep.For(ctx, watchRetryDelay) // the next watch fails at once if ctx is done
-	}
-}
-
-// watch runs one watch for follow, until it fails or ctx is done. If the first
-// progress mark arrives before any event, the file doesn't exist.
-func (l *Live) watch(ctx context.Context, path string) error {
-	heard := false
-	w := l.c.Watcher(path, client.Snapshot(), client.Progress(func(int64) {
-		if !heard {
-			heard = true
-			l.send(ctx, update{from: ctx, path: path})
-		}
-	}))
-	defer w.Close()
-	for {
-		ev, err := w.Next(ctx)
-		if err != nil {
-			return err
-		}
-		heard = true
-		if !l.send(ctx, update{from: ctx, path: path, exists: !ev.Del, value: ev.Value, rev: ev.Rev}) {
-			return ctx.Err()
-		}
+	for v, err := range client.FollowViews(ctx, l.c, path) {
+		f, exists := v.Files[path]
+		l.send(ctx, update{from: ctx, path: path, exists: exists, value: f.Value, rev: f.Rev, err: err})
 	}
 }
 

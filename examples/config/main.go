@@ -57,7 +57,7 @@ func main() {
 	settings.Store(&defaults)
 	err = follow(ctx, c, func(s *Settings, rev int64, err error) {
 		if err != nil {
-			fmt.Fprintf(os.Stderr, "config: ignoring rev %d: %v\n", rev, err)
+			fmt.Fprintf(os.Stderr, "config: keeping the last settings at rev %d: %v\n", rev, err)
 			return
 		}
 		settings.Store(s)
@@ -70,9 +70,9 @@ func main() {
 }
 
 // follow calls use with the current settings and again after each change. If the
-// settings are invalid, it passes the error to use. follow runs until ctx is done,
-// even if nodes of the store fail.
-func follow(ctx context.Context, c *client.Client, use func(s *Settings, rev int64, err error)) error {
+// settings are invalid or access is denied, it passes the error to use. follow runs
+// until ctx is done or the store is replaced, even if nodes of the store fail.
+func follow(ctx context.Context, c client.Source, use func(s *Settings, rev int64, err error)) error {
 	f, err := client.Follow(ctx, c, path)
 	if err != nil {
 		return err
@@ -80,6 +80,10 @@ func follow(ctx context.Context, c *client.Client, use func(s *Settings, rev int
 	defer f.Close()
 	for {
 		view, err := f.Next(ctx)
+		if errors.Is(err, client.ErrDenied) { // the right may return
+			use(nil, view.Rev, err)
+			continue
+		}
 		if err != nil {
 			return err
 		}

@@ -3,9 +3,12 @@ package main
 import (
 	"context"
 	"errors"
+	"iter"
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/doozertest"
 )
 
@@ -57,4 +60,26 @@ func TestFollow(t *testing.T) {
 	if i < len(steps) || !errors.Is(err, context.Canceled) {
 		t.Errorf("%d steps, %v", i, err)
 	}
+}
+
+// unwatchable is a store that denies each watch.
+type unwatchable struct{ client.Source }
+
+func (unwatchable) Watch(context.Context, string, ...client.WatchOption) iter.Seq2[client.Event, error] {
+	return func(yield func(client.Event, error) bool) { yield(client.Event{}, client.ErrDenied) }
+}
+
+func TestDenialIsOnlyReported(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, store *fakestore.Store) {
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		err := follow(ctx, unwatchable{store.Client()}, func(_ *Settings, _ int64, err error) {
+			if errors.Is(err, client.ErrDenied) {
+				stop()
+			}
+		})
+		if !errors.Is(err, context.Canceled) {
+			t.Error(err)
+		}
+	})
 }

@@ -3,6 +3,7 @@ package owned
 import (
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 	"maps"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/internal/format/livestate"
+	"github.com/doozer-store/doozer/internal/sys/backoff"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
@@ -22,6 +24,9 @@ const closeGrace = 100 * time.Millisecond
 
 // updatePause is the least time between two updates of Guard.Run, which each examine all files.
 const updatePause = 100 * time.Millisecond
+
+// maxStartPause is the longest time between two attempts of Guard.Run to read the files at first.
+const maxStartPause = 5 * time.Second
 
 // Guard deletes the files of crashed programs. Every program that uses a directory
 // has a Guard. Only files whose sessions may still exist matter here: the owner of
@@ -87,26 +92,37 @@ func (g *Guard) Update(files []client.File) {
 	g.updateWatches()
 }
 
-// Run keeps g up to date with the files in dir, until ctx is done or the store rejects
-// the watch. Then it closes g.
-func (g *Guard) Run(ctx context.Context, dir string) {
+// Run keeps g up to date with the files in dir, until ctx is done or the client is closed. Then it
+// closes g. Unless report is nil, Run calls it with the files after each update, and with the error
+// if the store rejects the watch. Run outlasts such an error, because a right may return.
+func (g *Guard) Run(ctx context.Context, dir string, report func([]client.File, error)) {
 	defer g.Close()
-	var f *client.Follower
-	err := recipe.Retry(ctx, func() (err error) {
+	if report == nil {
+		report = func([]client.File, error) {}
+	}
+	f, err := client.Follow(ctx, g.st, dir+"/*")
+	for retry := (backoff.Backoff{Min: updatePause, Max: maxStartPause}); err != nil; {
+		if ctx.Err() == nil && (!recipe.Transient(err) || errors.Is(err, client.ErrDenied)) {
+			report(nil, err)
+		}
+		if errors.Is(err, client.ErrClosed) || sleep.For(ctx, retry.Fail()) != nil {
+			return
+		}
 		f, err = client.Follow(ctx, g.st, dir+"/*")
-		return err
-	})
-	if err != nil {
-		return
 	}
 	defer f.Close()
 	for {
 		v, err := f.Next(ctx)
-		if err != nil {
+		if ctx.Err() != nil {
 			return
 		}
-		g.Update(byRev(v))
-		if sleep.For(ctx, updatePause) != nil {
+		var files []client.File // none after an error, so that the watches of sessions start again too
+		if err == nil {
+			files = byRev(v)
+		}
+		g.Update(files)
+		report(files, err)
+		if errors.Is(err, client.ErrClosed) || sleep.For(ctx, updatePause) != nil {
 			return
 		}
 	}

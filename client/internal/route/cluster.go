@@ -73,7 +73,7 @@ func (c *Cluster) record(h *doozerpb.Header) (restored bool, err error) {
 	}
 	switch {
 	case len(id) == 0 && c.Pinned:
-		return false, fmt.Errorf("%w: node %d does not belong to a cluster yet, want %x", ErrWrongCluster, h.GetNode(), c.id)
+		return false, fmt.Errorf("%w: node %d %w, want %x", ErrWrongCluster, h.GetNode(), errEmpty, c.id)
 	case len(id) == 0: // the cluster is being founded
 	case !bytes.Equal(id, c.id):
 		return false, fmt.Errorf("%w: node %d belongs to cluster %x, not %x", ErrWrongCluster, h.GetNode(), id, c.id)

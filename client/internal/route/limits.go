@@ -29,6 +29,9 @@ const (
 	leaderPauseMax = 10 * time.Second
 	// After a node has failed, it is tried last for suspectFor.
 	suspectFor = 2 * time.Second
+	// If the target's addresses belong to another cluster for replacedAfter, calls and watches fail
+	// with ErrReplaced. That is enough time for a wrong DNS record or an old node to go away again.
+	replacedAfter = 30 * time.Second
 	// The clients of a crowded node move to the leader at a random time within
 	// crowdSpread times the node's suggested interval of progress marks, which grows
 	// with their number. maxCrowdSpread limits that time.

@@ -133,6 +133,9 @@ func (r *Router) handleHeader(l *Link, h *doozerpb.Header) error {
 	if err := r.Cluster.Check(h); err != nil {
 		return err
 	}
+	if len(h.GetClusterId()) == 0 && l.Status().rtt == 0 && len(r.Cluster.ID()) > 0 {
+		return errNoCluster // an idle link would never show that it has founded another one
+	}
 	r.update(l, func(s *Status) {
 		s.ID = h.GetNode()
 		s.Leader = h.GetLeader()

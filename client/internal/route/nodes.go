@@ -41,6 +41,19 @@ type Node struct {
 	// suspect is the time until which the node is tried last. err is the reason.
 	suspect time.Time
 	err     error
+	// foreignSince is the time since which each attempt has found another cluster, or zero.
+	foreignSince time.Time
+}
+
+// setErr records the result of an attempt. The caller holds Nodes.mu.
+func (n *Node) setErr(err error) {
+	n.err = err
+	switch {
+	case !errors.Is(err, ErrWrongCluster), errors.Is(err, errEmpty):
+		n.foreignSince = time.Time{}
+	case n.foreignSince.IsZero():
+		n.foreignSince = time.Now()
+	}
 }
 
 // Conn is a connection to a node, which its calls and watches share.
@@ -152,7 +165,7 @@ func (t *Nodes) detach(conn *Conn, err error) {
 	if n := conn.Node; n.conn == conn {
 		n.conn = nil
 		n.suspect = time.Now().Add(suspectFor)
-		n.err = err
+		n.setErr(err)
 	}
 }
 
@@ -162,7 +175,7 @@ func (t *Nodes) markSuspect(n *Node, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n.suspect = time.Now().Add(suspectFor)
-	n.err = err
+	n.setErr(err)
 }
 
 // markAttempt records an attempt to connect on conn, which found the node id or failed with
@@ -187,7 +200,7 @@ func (t *Nodes) markAttempt(conn *Conn, id uint64, err error) (keep bool) {
 	default:
 		return false
 	}
-	n.err = err
+	n.setErr(err)
 	return true
 }
 
@@ -317,10 +330,28 @@ func (t *Nodes) closeOthers(keep *Node) {
 	}
 }
 
+// isReplaced reports whether all addresses of the target have belonged to another cluster for
+// replacedAfter, and no other address leads to the client's cluster. The client has learned those
+// from its own cluster, so they may never respond again. The caller holds t.mu.
+func (t *Nodes) isReplaced() bool {
+	hasForeign := false
+	for _, n := range t.candidates() {
+		isForeign := !n.foreignSince.IsZero()
+		isGone := isForeign || errors.Is(n.err, errNoAnswer) || status.Code(n.err) == codes.Unavailable
+		switch {
+		case isForeign && time.Since(n.foreignSince) >= replacedAfter:
+			hasForeign = true
+		case n.inTarget || !isGone:
+			return false
+		}
+	}
+	return hasForeign
+}
+
 // Describe returns the error of a call that found no node, with the state of each
 // address. If all addresses belong to another cluster, the error is
-// ErrWrongCluster. If all nodes that respond reject this client, the error is the
-// last rejection.
+// ErrWrongCluster, and later ErrReplaced too. If all nodes that respond reject this client, the
+// error is the last rejection.
 func (t *Nodes) Describe() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -350,6 +381,9 @@ func (t *Nodes) Describe() error {
 		return denial
 	}
 	text := strings.Join(reasons, "; ")
+	if t.isReplaced() {
+		return &Causes{Text: ErrReplaced.Error() + ": " + text, Is: []error{ErrReplaced, ErrWrongCluster}}
+	}
 	if foreign == len(reasons) {
 		return &Causes{Text: text, Is: is[1:]}
 	}

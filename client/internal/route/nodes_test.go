@@ -3,6 +3,7 @@ package route
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"strings"
 	"testing"
@@ -15,6 +16,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
+
+	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
 func newTable(addrs ...string) *Nodes {
@@ -143,4 +146,58 @@ func TestWatchedNode(t *testing.T) {
 			t.Errorf("watched(%s) = %v, want %s", prefer.Addr, got, want.Addr)
 		}
 	}
+}
+
+func TestReplacedStore(t *testing.T) {
+	foreign := fmt.Errorf("%w: node 1", ErrWrongCluster)
+	down := status.Error(codes.Unavailable, "connection refused")
+	busy := &shedError{text: "busy"}
+	empty := (&Cluster{Pinned: true, id: []byte("own")}).Check(&doozerpb.Header{})
+	for _, tt := range []struct {
+		name string
+		// errs are the results at the target's two addresses, and at one that the client has learned.
+		errs [3]error
+		want bool
+	}{
+		{"all are foreign", [3]error{foreign, foreign, foreign}, true},
+		{"a former member is down", [3]error{foreign, foreign, down}, true},
+		{"a former member is silent", [3]error{foreign, foreign, errNoAnswer}, true},
+		{"a member is busy", [3]error{foreign, foreign, busy}, false},
+		{"an address of the target is down", [3]error{foreign, down, foreign}, false},
+		{"the target's nodes are empty", [3]error{empty, empty, down}, false},
+		{"all are down", [3]error{down, down, down}, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			table := newTable("a:1", "b:1")
+			table.SetMembers(map[uint64]string{3: "c:1"})
+			round := func(after time.Duration, errs [3]error, want bool) {
+				t.Helper()
+				time.Sleep(after)
+				for i, n := range table.all {
+					table.markSuspect(n, errs[i])
+				}
+				if err := table.Describe(); errors.Is(err, ErrReplaced) != want {
+					t.Errorf("%s: %v; want ErrReplaced: %v", tt.name, err, want)
+				}
+			}
+			round(0, tt.errs, false)
+			round(replacedAfter-time.Second, tt.errs, false)
+			round(time.Second, tt.errs, tt.want)
+			round(time.Second, [3]error{down, foreign, foreign}, false)
+			round(time.Second, tt.errs, false) // the time has begun again
+		})
+	}
+}
+
+// A client that has a cluster doesn't connect to a node that has none yet.
+func TestEmptyNode(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.link(r.nodes[0])
+		if err := r.Cluster.Check(&doozerpb.Header{ClusterId: []byte("own")}); err != nil {
+			t.Fatal(err)
+		}
+		if a := (&search{r: r.Router}).try(r.ctx, r.nodes[1].Node); !errors.Is(a.err, errNoCluster) {
+			t.Errorf("err = %v, want %v", a.err, errNoCluster)
+		}
+	})
 }

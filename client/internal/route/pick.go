@@ -3,6 +3,7 @@ package route
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -14,7 +15,7 @@ import (
 //
 // A client that has lost its connection gets a denial, as it would have got on that
 // connection. The denial must come from the second round, because the first may have
-// begun before the call, and before the caller got its rights.
+// begun before the call, and before the caller got its rights. The same goes for ErrReplaced.
 func (r *Router) wait(ctx context.Context, ready func() bool, final func(failed error) bool) error {
 	for rounds := 0; ; rounds++ {
 		changed, failed := r.round() // before ready, so that no change is missed
@@ -24,6 +25,8 @@ func (r *Router) wait(ctx context.Context, ready func() bool, final func(failed 
 		case failed != nil && final(failed):
 			return failed
 		case rounds >= 2 && errors.Is(failed, ErrDenied) && r.routes.Load().main.link != nil:
+			return failed
+		case rounds >= 2 && errors.Is(failed, ErrReplaced):
 			return failed
 		case r.ctx.Err() != nil:
 			return ErrClosed
@@ -50,16 +53,33 @@ func (r *Router) round() (changed <-chan struct{}, failed error) {
 // Connected reports whether writes and linearizable reads have a node.
 func (r *Router) Connected() bool { return r.Choose(false) != nil }
 
+// Outage returns why the client has no node that is in contact with a majority, or nil.
+func (r *Router) Outage() error {
+	main := r.routes.Load().main.link.peer()
+	switch {
+	case main.healthy():
+		return nil
+	case !main.open():
+		return r.Nodes.Describe()
+	case main.down():
+		return fmt.Errorf("%w: %s does not respond", ErrUnreachable, main.node.Addr)
+	}
+	return r.NodeError(&doozerpb.Error{Code: doozerpb.Code_NO_QUORUM, Message: main.node.Addr + " has no contact with a majority"})
+}
+
 // AwaitNode waits until calls have a node, or all nodes have failed.
 func (r *Router) AwaitNode(ctx context.Context) error {
 	return r.wait(ctx, r.Connected, func(failed error) bool { return !mayBeBusy(failed) })
 }
 
 // AwaitCluster waits until the target's cluster is known. Calls on a link don't need
-// AwaitCluster, because they get no link before that.
+// AwaitCluster, because they get no link before that. It fails if the store was replaced.
 func (r *Router) AwaitCluster(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
+	}
+	if _, failed := r.round(); errors.Is(failed, ErrReplaced) {
+		return failed
 	}
 	err := r.wait(ctx, func() bool { return r.routes.Load().main.link != nil }, isMixed)
 	if cause := ctx.Err(); err != nil && err == cause {

@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/status"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/registry"
 	"github.com/doozer-store/doozer/client/session"
@@ -106,6 +108,46 @@ type states struct {
 }
 
 func (s states) UpdateState(state resolver.State) error { s.c <- state; return nil }
+func (s states) ReportError(error)                      { s.c <- resolver.State{} }
+
+// deniable rejects reads and watches while denied is set.
+type deniable struct {
+	*fakestore.Client
+	denied atomic.Bool
+}
+
+func (d *deniable) Rev(ctx context.Context, opts ...client.ReadOption) (int64, error) {
+	if d.denied.Load() {
+		return 0, client.ErrDenied
+	}
+	return d.Client.Rev(ctx, opts...)
+}
+
+// The resolver reports a denial, at its start or later, and continues when the right has returned.
+func TestDenial(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		c := &deniable{Client: st.Client()}
+		c.denied.Store(true)
+		conn := states{c: make(chan resolver.State, 100)}
+		r, err := New(c).Build(resolver.Target{URL: url.URL{Path: "/web"}}, conn, resolver.BuildOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Close()
+		for _, addr := range []string{"a:1", "b:1"} {
+			if got := <-conn.c; got.Addresses != nil {
+				t.Fatalf("during the denial: %+v", got)
+			}
+			backup := st.Set("/service/web/by-hand", `{"v":1,"addr":"`+addr+`"}`)
+			c.denied.Store(false)
+			if got := <-conn.c; len(got.Addresses) != 1 || got.Addresses[0].Addr != addr {
+				t.Fatalf("after the denial: %+v", got)
+			}
+			c.denied.Store(true)
+			st.Restore(backup) // so that the resolver reads again
+		}
+	})
+}
 
 // Balancers that don't know endpoints get the same instances as addresses.
 func TestAddresses(t *testing.T) {

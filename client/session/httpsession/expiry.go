@@ -66,7 +66,7 @@ type guard struct {
 	dir string
 }
 
-func (g *guard) run(ctx context.Context) { g.Run(ctx, g.dir) }
+func (g *guard) run(ctx context.Context) { g.Run(ctx, g.dir, nil) }
 
 // guardService runs a guard for the service in dir for at least d. It returns nil
 // if the node has too many.

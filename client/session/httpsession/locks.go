@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/internal/leader"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/internal/timing"
@@ -20,15 +19,15 @@ import (
 func (c *call) spec() (line.Spec, error) {
 	sp := line.Spec{Name: c.name, Mode: cmp.Or(c.Mode, "mutex"), Limit: c.Limit, Why: c.Why}
 	switch {
-	case !slices.Contains([]string{"mutex", "read", "write", leader.Mode}, sp.Mode):
+	case !slices.Contains([]string{"mutex", "read", "write", line.ElectionMode}, sp.Mode):
 		return sp, badRequest("mode is %.64q: use mutex, read, write or election; a semaphore is a mutex with a limit", c.Mode)
 	case sp.Mode != "mutex" && c.Limit > 1:
 		return sp, badRequest("the mode %s can't have a limit", sp.Mode)
-	case sp.Mode != leader.Mode && c.Value != "":
+	case sp.Mode != line.ElectionMode && c.Value != "":
 		return sp, badRequest("only an election has a value: set the mode to election")
-	case sp.Mode == leader.Mode && c.Why != "":
+	case sp.Mode == line.ElectionMode && c.Why != "":
 		return sp, badRequest("an election has a value instead of why")
-	case sp.Mode == leader.Mode:
+	case sp.Mode == line.ElectionMode:
 		sp.Why = c.Value // the entry keeps the value until its owner leads
 	case sp.Mode != "mutex":
 		sp.Shared = sp.Mode == "read"
@@ -201,11 +200,11 @@ func (c *call) listQueue() (int, any, error) {
 // readLeader returns the term in the file that names the leader, or 0, and the
 // condition that this file is unchanged.
 func (c *call) readLeader() (term int64, unchanged client.Cond, err error) {
-	f, err := c.st.Get(c.ctx, leader.Path(c.name))
+	f, err := c.st.Get(c.ctx, line.ValuePath(c.name))
 	if errors.Is(err, client.ErrNotExist) {
-		return 0, client.Missing(leader.Path(c.name)), nil
+		return 0, client.Missing(line.ValuePath(c.name)), nil
 	}
-	term, _ = leader.Decode(f.Value)
+	term, _ = line.DecodeValue(f.Value)
 	return term, client.Unchanged(f.Path, f.Rev), err
 }
 
@@ -218,7 +217,7 @@ func (c *call) announce(own line.Entry) error {
 	}
 	err = c.commit(client.Txn{
 		If: []client.Cond{client.Unchanged(own.Path, own.Rev)},
-		Do: []client.Op{client.SetOp(leader.Path(c.name), leader.Encode(own.Rev, own.Why))},
+		Do: []client.Op{client.SetOp(line.ValuePath(c.name), line.EncodeValue(own.Rev, own.Why))},
 	})
 	if errors.Is(err, client.ErrTooLarge) {
 		if term == 0 {

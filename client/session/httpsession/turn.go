@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/internal/leader"
 	"github.com/doozer-store/doozer/client/session/line"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
@@ -170,7 +169,7 @@ func (c *call) await(request client.Await, deadline time.Time) (int, error) {
 // grant responds to a caller whose entry holds the lock, if its session still exists.
 func (c *call) grant(t turn, p position) (int, any, error) {
 	_, err := c.readSession()
-	if err == nil && p.conf.Mode == leader.Mode {
+	if err == nil && p.conf.Mode == line.ElectionMode {
 		err = c.announce(p.own)
 	}
 	t.Held = true

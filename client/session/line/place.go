@@ -27,14 +27,18 @@ type Place struct {
 	released chan struct{}
 }
 
-// newPlace returns the Place for an entry that holds the lock during the given
+// newPlace returns the Place for the waiter's entry, which holds the lock during the given
 // span.
-func newPlace(s *session.Session, life *session.Life, e Entry, span context.Context) *Place {
-	p := &Place{life: life, st: s.Store(), entry: e, span: span, released: make(chan struct{})}
+func (q *waiter) newPlace(span context.Context) *Place {
+	s := q.s
+	discards := !q.sp.OutlastsOutage
+	p := &Place{life: q.life, st: q.st, entry: q.entry, span: span, released: make(chan struct{})}
 	p.ctx, p.cancel = context.WithCancelCause(context.Background())
 	p.detach = context.AfterFunc(span, func() {
 		p.cancel(context.Cause(span))
-		s.Go(func(ctx context.Context) { p.discardAfter(ctx, s.TTL()) })
+		if discards {
+			s.Go(func(ctx context.Context) { p.discardAfter(ctx, s.TTL()) })
+		}
 	})
 	return p
 }

@@ -34,6 +34,12 @@ func (r *ringCall) check() error {
 			return cli.Usagef("member %q: %w", r.args[0], err)
 		}
 	}
+	if len(r.args) > 1 && r.args[1] == "" {
+		if r.action.name == "take" {
+			return cli.Usagef("SLOTS is empty; to take all slots that are moving, run: doozer ring %s take %s", r.name, r.args[0])
+		}
+		return cli.Usagef("%s of %s is empty", r.action.args[1], r.args[0])
+	}
 	if (r.action.name == "add" || r.action.name == "addr") && strings.ContainsAny(r.args[1], "\r\n") {
 		return cli.Usagef("address %q contains a line end: remove it, or convert a list with CR LF line ends", r.args[1])
 	}

@@ -44,7 +44,7 @@ actions are:
                        how the ring and three simpler methods spread its words
   show                 show the ring
 
-In a ring of slots, a member that is not down loses a slot only by 'take'.
+In a ring of slots, a member loses a slot only by 'take' or 'down'.
 
 Changes print the new rev. They use compare-and-set, so several people can
 change a ring at the same time. See docs/ring.md for the algorithms and states.`

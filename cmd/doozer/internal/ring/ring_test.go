@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -143,4 +144,32 @@ func TestRingPage(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestLostShard checks that the keys of a shard stay where down has sent them.
+func TestLostShard(t *testing.T) {
+	n := program.StartNode(t)
+	who := []string{"ring", "db", "who", "--owners", "1"}
+	for key := range 300 {
+		who = append(who, fmt.Sprint(key))
+	}
+	owners := func() []string {
+		return regexp.MustCompile(`owner +s\d`).FindAllString(n.Do("", who...).Stdout.String(), -1)
+	}
+	clitest.Step{Line: "ring db new --algo slots --copies 2 s1 h1:1 s2 h2:1 s3 h3:1 s4 h4:1"}.On(t, n)
+	clitest.Step{Line: "ring db down s1"}.On(t, n)
+	want := owners()
+	const refusal = `.* serves slots of s1, which is down, .*'up s1' or 'rm s1'\n`
+	for _, step := range []clitest.Step{
+		{Line: "ring db weight s2 3", Status: cli.StatusError, Stderr: refusal},
+		{Line: "ring db add s5 h5:1", Stderr: `.*take s5.*\n`},
+		{Line: "ring db take s5", Status: cli.StatusError, Stderr: refusal},
+		{Line: "ring db rm s1", Stderr: `.*no slot moves until.*\n`},
+	} {
+		step.On(t, n)
+		if got := owners(); len(got) != 300 || !slices.Equal(got, want) {
+			t.Fatalf("keys have moved by %s", step.Line)
+		}
+	}
+	clitest.Step{Line: "ring db take s5"}.On(t, n)
 }

@@ -1,0 +1,56 @@
+package line
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/recipe"
+)
+
+// The holder of a queue may publish a text in the file val. In an election it is the leader's
+// value. In a lock it is a note, which replaces the Why of the holder's entry.
+
+// ElectionMode is the Mode of an election's queue.
+const ElectionMode = "election"
+
+// value is the content of the file val. Term is the token of the holder that has written it.
+type value struct {
+	V     int    `json:"v"`
+	Term  int64  `json:"term"`
+	Value string `json:"value"`
+}
+
+// ValuePath returns the path of a queue's file val.
+func ValuePath(name string) string { return Root + "/" + name + "/val" }
+
+// EncodeValue returns the content of that file for the text of the holder with a token.
+func EncodeValue(token int64, text string) []byte {
+	return recipe.JSON(value{V: entryVersion, Term: token, Value: text})
+}
+
+// DecodeValue is the inverse of EncodeValue. The token is 0 if content is empty or invalid.
+func DecodeValue(content []byte) (token int64, text string) {
+	var v value
+	if json.Unmarshal(content, &v) != nil || v.V != entryVersion {
+		return 0, ""
+	}
+	return v.Term, v.Value
+}
+
+// SetNote makes All, and so "doozer locks", show text in place of the entry's Why. An empty text
+// removes the note. A lock has only one note, so it should have only one holder.
+func (p *Place) SetNote(ctx context.Context, text string) error {
+	_, err := p.Txn(ctx, client.Txn{Do: []client.Op{client.SetOp(ValuePath(p.entry.Name()), EncodeValue(p.Token(), text))}})
+	return err
+}
+
+// applyNote gives the note in the file val to the entry that has written it.
+func (s *State) applyNote(val []byte) {
+	token, note := DecodeValue(val)
+	for i := range s.Entries {
+		if s.Entries[i].Rev == token && note != "" && s.Conf.Mode != ElectionMode {
+			s.Entries[i].Why = note
+		}
+	}
+}
