@@ -37,22 +37,19 @@ class Follower {
   /**
    * Resolves when the first files have arrived.
    * @param {Map<string, StoredFile>} files
-   * @param {(step: Omit<api.Snapshot, 'files'>) => unknown} onChange
+   * @param {(step: Omit<api.Snapshot, 'files'>) => void} onStep must be quick, since the watch waits for it
    */
-  async start(files, onChange) {
+  async start(files, onStep) {
     const { signals } = this
     const { report, transport } = this.#owner
-    /** @param {Omit<api.Snapshot, 'files'>} step */
-    const notify = async (step) => onChange(step)
-
     let steps = applyEvents(this.#events(), files)
     const first = await steps.next()
+    if (first.value) onStep(first.value)
     const keepUp = async () => {
-      if (first.value) await notify(first.value).catch(report)
       // Even an error such as a missing permission may be corrected later.
       for (; !isAborted(signals); steps = applyEvents(this.#events(), files)) {
         try {
-          for await (const step of steps) if (step.changed.length > 0) await notify(step).catch(report)
+          for await (const step of steps) if (step.changed.length > 0) onStep(step)
         } catch (error) {
           if (!isAborted(signals)) report(error)
           await sleep(transport.timeout, signals).catch(noop)
@@ -60,6 +57,28 @@ class Follower {
       }
     }
     keepUp()
+  }
+
+  /**
+   * Returns a function that requests a call of callback. There is one call at a time, and all requests during a call
+   * get a single further one.
+   * @param {() => unknown} callback
+   */
+  notifier(callback) {
+    let isDue = false
+    let isRunning = false
+    const call = async () => callback()
+    return async () => {
+      isDue = true
+      if (isRunning) return
+      isRunning = true
+      while (isDue && !isAborted(this.signals)) {
+        isDue = false
+        await call().catch(this.#owner.report)
+        await sleep(0, this.signals).catch(noop) // the watch catches up if the call has blocked the event loop
+      }
+      isRunning = false
+    }
   }
 
   async *#events() {
@@ -108,7 +127,20 @@ class LiveFiles extends Map {
 export async function followFiles(owner, glob, { onChange, missingOk, signal }) {
   const follower = new Follower(owner, glob, signal)
   const files = new LiveFiles(follower)
-  await follower.start(files, (step) => onChange?.({ ...step, files: new Map(files) }))
+  let rev = 0
+  /** @type {Set<string>} */
+  const unseen = new Set()
+  const notify = follower.notifier(() => {
+    const changed = [...unseen]
+    unseen.clear()
+    return onChange?.({ rev, changed, files: new Map(files) })
+  })
+  await follower.start(files, (step) => {
+    if (!onChange) return
+    rev = step.rev
+    for (const path of step.changed) unseen.add(path)
+    notify()
+  })
   if (!missingOk) warnIfMissing(glob, files)
   return files
 }
@@ -133,16 +165,23 @@ async function followValue(follower, property, derive, onChange) {
     [Symbol.dispose]: close,
   }
   const files = new Map()
-  let previous = ''
+  const result = /** @type {api.Live & Record<Property, T>} */ (live)
+  let current = '' // the value as text
+  let notified = ''
+  const notify = follower.notifier(() => {
+    if (notified === current) return
+    notified = current
+    return onChange?.(result[property])
+  })
   await follower.start(files, () => {
     const value = derive([...files.values()])
     const text = JSON.stringify(value)
-    if (text === previous) return
-    previous = text
+    if (text === current) return
+    current = text
     Object.assign(live, { [property]: value })
-    return onChange?.(value)
+    if (onChange) notify()
   })
-  return /** @type {api.Live & Record<Property, T>} */ (live)
+  return result
 }
 
 /**

@@ -67,6 +67,35 @@ describe('follow', () => {
     assert.deepEqual(errors, [0, 1])
   })
 
+  it('stays current while onChange is slow, which then skips to the current files', async (t) => {
+    const { store, path } = setUp(t)
+    const calls = []
+    let resume
+    const onChange = ({ rev, changed, files }) => {
+      calls.push({ rev, changed, size: files.size })
+      return new Promise((resolve) => (resume = resolve))
+    }
+    const files = await store.follow(`${path}/*`, { onChange })
+    await store.set(`${path}/a`, 1)
+    await store.set(`${path}/a`, 2)
+    const rev = await store.set(`${path}/b`, 3)
+    await until(t, () => files.size === 2)
+    resume()
+    await until(t, () => calls.length > 1)
+    assert.deepEqual(calls.slice(1), [{ rev, changed: [`${path}/a`, `${path}/b`], size: 2 }])
+  })
+
+  it('skips the changes that have arrived while onChange blocked the event loop', async (t) => {
+    const event = (rev) => `id: ${rev}\ndata: ${JSON.stringify({ rev, changes: [{ path: '/a', rev, value: '' }] })}\n\n`
+    const text = (await snapshot(5, []).text()) + [6, 7, 8, 9].map(event).join('')
+    const body = new ReadableStream({ start: (stream) => stream.enqueue(Buffer.from(text)) })
+    const { store } = setUp(t, { discover: false, fetch: async () => new Response(body) })
+    const revs = []
+    await store.follow('/*', { onChange: ({ rev }) => revs.push(rev) })
+    await until(t, () => revs.includes(9))
+    assert.deepEqual(revs, [5, 9])
+  })
+
   it('keeps its files, reports the problem and recovers', async (t) => {
     let reply = () => snapshot(5, [{ path: '/a', rev: 5, value: 'old' }])
     const { store, errors } = setUp(t, { timeout: 50, discover: false, fetch: async () => reply() })
@@ -159,6 +188,14 @@ describe('followService', () => {
     await store.set(`/service/${name}/manual`, { v: 1, addr: 'h:1' })
     await until(t, () => service.instances.length > 0)
     assert.deepEqual(lists, [[], [{ addr: 'h:1', meta: {} }]])
+  })
+
+  it('stays current while onChange is slow', async (t) => {
+    const { store, name } = setUp(t)
+    const service = await store.followService(name, { onChange: () => new Promise(() => {}) })
+    await store.set(`/service/${name}/manual`, { v: 1, addr: 'h:1' })
+    await until(t, () => service.instances.length > 0)
+    assert.deepEqual(service.instances, [{ addr: 'h:1', meta: {} }])
   })
 
   it('skips addresses with markup', async (t) => {

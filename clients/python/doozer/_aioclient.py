@@ -12,7 +12,7 @@ from typing import Any
 from ._aiolock import AsyncLock
 from ._aiowatch import AsyncWatch
 from ._arguments import check_callback
-from ._bridge import call_in_loop, result_or_undo
+from ._bridge import result_or_undo, run_in_loop
 from ._client import DEFAULT_TIMEOUT, DEFAULT_TTL, Client, LockMode
 from ._deadline import run_queued
 from ._discovery import Instance, Leader, LeaderFollower, ServiceFollower
@@ -280,7 +280,7 @@ def _in_this_loop(
 ) -> Callable[..., object] | None:
     check_callback(on_change)
     loop = asyncio.get_running_loop()
-    return functools.partial(call_in_loop, loop, on_change) if on_change else None
+    return functools.partial(run_in_loop, loop, on_change) if on_change else None
 
 
 def _restore_async_client(cls: type[AsyncClient], client: Client) -> AsyncClient:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import math
+import threading
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
@@ -30,6 +31,17 @@ def call_in_loop(
 ) -> None:
     with suppress(RuntimeError):  # The loop is closed.
         loop.call_soon_threadsafe(callback, *args)
+
+
+def run_in_loop(
+    loop: asyncio.AbstractEventLoop, callback: Callable[..., object], *args: object
+) -> None:
+    """Like `call_in_loop`, but wait until the call has ended or the loop is closed."""
+    ended = threading.Event()
+    call_in_loop(loop, callback, *args)
+    call_in_loop(loop, ended.set)
+    while not loop.is_closed() and not ended.wait(1):
+        pass
 
 
 async def acquire_until(gate: asyncio.Lock, deadline: float) -> bool:

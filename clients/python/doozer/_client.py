@@ -190,7 +190,8 @@ class Client:
         """Return a mapping of the files that match a glob, which stays up to date.
 
         `on_change(files, changed)` is called once before this method returns, and
-        then in a background thread after each change. Its exceptions are logged.
+        then in a background thread after each change. A slow one skips to the current
+        files, and gets all paths that have changed. Its exceptions are logged.
 
         "/app" matches one file, and "/app/**" the files below a directory. If such
         a single file is missing at the start, log a warning unless `missing_ok`.

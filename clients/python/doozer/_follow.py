@@ -6,7 +6,7 @@ import functools
 import os
 import threading
 from collections.abc import Callable, ItemsView, Iterator, KeysView, Mapping, ValuesView
-from contextlib import suppress
+from contextlib import closing, suppress
 from types import MappingProxyType
 from typing import Any
 
@@ -27,10 +27,46 @@ REOPEN_DELAY = 5.0
 LISTING_INTERVAL = 20.0
 
 
+class _Mailbox:
+    """Passes updates to the thread of `on_change`, and merges those that wait."""
+
+    def __init__(self) -> None:
+        self._changed = threading.Condition()  # guards the other attributes
+        self._update: Update | None = None
+        self._busy = False  # An update waits or is being handled.
+        self._closed = False
+
+    def put(self, update: Update) -> None:
+        with self._changed:
+            if self._update:
+                update = Update(update.files, self._update.changed | update.changed)
+            self._update, self._busy = update, True
+            self._changed.notify_all()
+
+    def take(self) -> Update | None:
+        """Wait for an update. Return None after `close`."""
+        with self._changed:
+            self._busy = self._update is not None
+            self._changed.notify_all()
+            self._changed.wait_for(lambda: self._update or self._closed)
+            update, self._update = self._update, None
+            return None if self._closed else update
+
+    def wait_until_handled(self, timeout: float) -> None:
+        with self._changed:
+            self._changed.wait_for(lambda: not self._busy or self._closed, timeout)
+
+    def close(self) -> None:
+        with self._changed:
+            self._closed = True
+            self._changed.notify_all()
+
+
 class Follower(Mapping[str, File]):
     """A read-only mapping from paths to files, which a thread keeps up to date.
 
     Reading it sends no request. During an outage it keeps the last known files.
+    `on_change` has a second thread, so that it never delays the mapping.
     """
 
     def __init__(
@@ -123,7 +159,7 @@ class Follower(Mapping[str, File]):
         self._pid = os.getpid()
         self._scope = Scope()
         self._watcher = self._new_watcher(glob, None)
-        self._thread: threading.Thread | None = None
+        self._thread: threading.Thread | None = None  # of on_change
         self._restart = process_mutex()
 
     def _new_watcher(self, glob: str, files: Mapping[str, File] | None) -> Watcher:
@@ -142,23 +178,39 @@ class Follower(Mapping[str, File]):
             self._next_listing = now() + LISTING_INTERVAL
             spawn(f"list {self._service}", run)
 
-    def _start(self, updates: Iterator[Update]) -> None:
-        run = functools.partial(self._run, self._watcher, self._scope, updates)
-        spawn(f"follow {self._watcher.glob}", run)
+    def _start(self, updates: Iterator[Update]) -> _Mailbox:
+        watcher, scope, mailbox = self._watcher, self._scope, _Mailbox()
+        if self._on_change:
+            deliver = functools.partial(self._deliver, mailbox, scope)
+            spawn(f"on_change {watcher.glob}", deliver)
+        run = functools.partial(self._run, watcher, scope, updates, mailbox)
+        spawn(f"follow {watcher.glob}", run)
+        return mailbox
 
-    def _run(self, watcher: Watcher, scope: Scope, updates: Iterator[Update]) -> None:
-        self._thread = threading.current_thread()
-        with suppress(Cancelled, Closed):
+    def _run(
+        self,
+        watcher: Watcher,
+        scope: Scope,
+        updates: Iterator[Update],
+        mailbox: _Mailbox,
+    ) -> None:
+        with suppress(Cancelled, Closed), closing(mailbox):
             while True:
                 try:
                     for update in updates:
-                        self._notify(update)
+                        if self._on_change:
+                            mailbox.put(update)
                 except Closed:
                     raise
                 except Error as error:
                     logger.error("can't follow %s: %s", watcher.glob, error)
                 scope.sleep(REOPEN_DELAY)
                 updates = watcher.updates(scope)
+
+    def _deliver(self, mailbox: _Mailbox, scope: Scope) -> None:
+        self._thread = threading.current_thread()
+        while (update := mailbox.take()) and not scope.cancelled:
+            self._notify(update)
 
     def _notify(self, update: Update) -> None:
         try:
@@ -178,8 +230,10 @@ class Follower(Mapping[str, File]):
             self._watcher = self._new_watcher(old.glob, old.files)
             self._watcher.last_contact = old.last_contact
             self._scope = Scope()
-            self._start(self._watcher.updates(self._scope))
+            deadline = now() + ATTEMPT_TIMEOUT
+            mailbox = self._start(self._watcher.updates(self._scope))
             self._watcher.synced.wait(ATTEMPT_TIMEOUT)
+            mailbox.wait_until_handled(deadline - now())
             self._pid = os.getpid()
 
 

@@ -3,7 +3,7 @@ from __future__ import annotations
 import asyncio
 import functools
 import threading
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
@@ -196,3 +196,26 @@ async def test_burst_outlasts_the_timeout(node: Doozerd, name: str) -> None:
     async with doozer.aio.Client(node.url, timeout=3) as store:
         writes = [store.set(f"/{name}/{i}", i) for i in range(3000)]
         await asyncio.gather(*writes, *map(watch, range(500)))
+
+
+@in_loop
+async def test_callback_that_blocks_the_loop_skips_changes(
+    aio: doozer.aio.Client, store: doozer.Client, name: str
+) -> None:
+    path, done = f"/{name}", asyncio.Event()
+    seen: list[int] = []
+
+    def on_change(files: Mapping[str, doozer.File], _: frozenset[str]) -> None:
+        seen.append(int(files.get(path, 0)))
+        if seen[-1] == 1:
+            for value in range(2, 6):
+                store.set(path, value)
+            eventually(lambda: int(follower[path]) == 5)
+        if seen[-1] == 5:
+            done.set()
+
+    with await aio.follow(path, on_change, missing_ok=True) as follower:
+        store.set(path, 1)
+        await done.wait()
+    # The mapping changes just before the callback is told of it.
+    assert seen in ([0, 1, 5], [0, 1, 4, 5])

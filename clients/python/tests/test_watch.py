@@ -143,6 +143,32 @@ def test_failing_callback_is_logged_and_called_again(
     assert "a bug" in caplog.text
 
 
+def test_slow_callback_skips_to_the_current_files(
+    store: doozer.Client, name: str
+) -> None:
+    calls: queue.Queue[tuple[dict[str, str], set[str]]] = queue.Queue()
+    resume = threading.Event()
+
+    def on_change(files: Mapping[str, doozer.File], changed: frozenset[str]) -> None:
+        if files:
+            calls.put((texts(files), set(changed)))
+            resume.wait(PATIENCE)
+
+    a, b, c = (f"/{name}/{file}" for file in "abc")
+    with store.follow(f"/{name}/*", on_change) as files:
+        store.set(a, 0)
+        assert calls.get(timeout=PATIENCE) == ({a: "0"}, {a})
+        for path, value in (b, 1), (b, 2), (c, 3):
+            store.set(path, value)
+        eventually(lambda: c in files)
+        written = now()
+        eventually(lambda: now() - files.age > written + 0.1)  # A node has confirmed c.
+        assert calls.empty()
+        resume.set()
+        assert calls.get(timeout=PATIENCE) == ({a: "0", b: "2", c: "3"}, {b, c})
+    eventually(lambda: not any(name in t.name for t in threading.enumerate()))
+
+
 def test_iteration_is_safe_during_changes(store: doozer.Client, name: str) -> None:
     store.txn((f"/{name}/a", 1), (f"/{name}/b", 2))
     with store.follow(f"/{name}/*") as files:
