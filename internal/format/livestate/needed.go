@@ -5,20 +5,18 @@ import (
 	"sync"
 )
 
-// Need describes ordinary files that a running recipe can't do without. Undo may change their
-// values, but does not delete them while the recipe is in use. The web UI uses the same
-// expressions.
-type Need struct {
+// need describes ordinary files that a running recipe can't do without. Undo may change their
+// values, but does not delete them while the recipe is in use.
+type need struct {
 	Path *regexp.Regexp
 	// By is the path of the live state that shows that the recipe is in use. $1 stands for
 	// the first group of Path.
 	By string
 }
 
-// Needs returns all needs. The caller must not change them.
-var Needs = sync.OnceValue(func() []Need {
+var needs = sync.OnceValue(func() []need {
 	const register = "/redis/$1/master"
-	return []Need{
+	return []need{
 		{regexp.MustCompile(`^/redis/([^/]+)/conf$`), register},
 		{regexp.MustCompile(`^/redis-secret/([^/]+)$`), register},
 	}
@@ -27,7 +25,7 @@ var Needs = sync.OnceValue(func() []Need {
 // NeededBy returns the path of the file that protects path from deletion if it is live state,
 // or "".
 func NeededBy(path string) string {
-	for _, n := range Needs() {
+	for _, n := range needs() {
 		if n.Path.MatchString(path) {
 			return n.Path.ReplaceAllString(path, n.By)
 		}

@@ -62,7 +62,7 @@ var Shapes = sync.OnceValue(func() []Shape {
 		newShape(Runs, name, object("v", "due")),
 		newShape(Sequences, name, `^\s*\+?0*[1-9]\d{0,18}\s*$`),
 
-		// The file conf of a group has settings, which are not live state. See Needs.
+		// The file conf of a group has settings, which are not live state. See NeededBy.
 		newShape(RedisFailover, name+`/master`, object("state", "start_offset")),
 		newShape(RedisFailover, name+`/cmd`, object("verb", "epoch")),
 		newShape(RedisFailover, name+`/node/`+name, object("addr", "session")),

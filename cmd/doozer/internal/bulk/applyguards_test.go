@@ -94,13 +94,38 @@ func TestApplyRefusesPlaceholders(t *testing.T) {
 	})
 }
 
-func TestApplyWarnsOfBrokenJSON(t *testing.T) {
+func TestApplyRefusesBrokenText(t *testing.T) {
 	inEmptyDir(t, func(t *testing.T, n *clitest.Node) {
-		texts{"a.json": `{"n": 1e999}`, "b": "{"}.save(t, "in")
-		clitest.Step{Line: "apply in /app --yes", Stderr: applied}.On(t, n)
-		texts{"a.json": `{"n": 1,}`}.save(t, "in")
-		clitest.Step{Line: "apply in /app --dry-run", Status: cli.StatusCondition, Stdout: "changed /app/a.json\n", Stderr: ".*in/a.json is not valid JSON.*"}.On(t, n)
-		clitest.Step{Line: "apply in /app --yes", Stderr: ".*in/a.json is not valid JSON.*"}.On(t, n)
+		const line = "apply in /app --yes"
+		texts{"a": `{"n": 1e999}`, "b": "{", "c.json": "// a comment\n{}"}.save(t, "in")
+		clitest.Step{Line: line, Stderr: ".*in/c.json: line 1 is not valid JSON.*changed 3 files.*"}.On(t, n)
+
+		texts{"a": "{\n\"n\": 1,}"}.save(t, "in")
+		for _, line := range []string{line, "apply in /app --dry-run"} {
+			usesNoRev(t, n, clitest.Step{Line: line, Status: cli.StatusUsage, Stderr: ".*in/a: line 2 is not valid JSON.* set '/app/a' --file 'in/a'\n.*"})
+		}
+		clitest.Step{Line: "set /app/a --file in/a"}.On(t, n)
+
+		texts{"b": "<<<<<<< HEAD\n1\n=======\n2\n>>>>>>> sale\n"}.save(t, "in")
+		usesNoRev(t, n, clitest.Step{Line: line, Status: cli.StatusUsage, Stderr: ".*in/b: line 1 has a conflict marker.*"})
+		clitest.Step{Line: "set /app/b --file in/b"}.On(t, n)
+		usesNoRev(t, n, clitest.Step{Line: line, Stderr: ".*nothing to change.*"})
+	})
+}
+
+func TestApplyKeepsEtcdKeys(t *testing.T) {
+	inEmptyDir(t, func(t *testing.T, n *clitest.Node) {
+		n.Write(t, "/etcd/app/rule=", "old")
+		texts{"twin/rule": "new", "twin/b=": "", "plain/other": "new", "right/README": "", "right/b=": ""}.save(t, ".")
+		for _, step := range []clitest.Step{
+			{Line: "apply twin /etcd/app --yes", Status: cli.StatusUsage, Stderr: ".*rename twin/rule to twin/rule=\n.*"},
+			{Line: "apply twin /etcd/app --yes --exclude '*='", Status: cli.StatusUsage, Stderr: ".*programs don't see /etcd/app/rule,.*"},
+			{Line: "apply plain /etcd/app --yes", Status: cli.StatusUsage, Stderr: ".*would delete the etcd key /app/rule,.*"},
+		} {
+			usesNoRev(t, n, step)
+		}
+		clitest.Step{Line: "apply plain /etcd/app --yes --exclude '*='", Stdout: `added /etcd/app/other\n\d+\n`, Stderr: ".*"}.On(t, n)
+		clitest.Step{Line: "apply right /etcd/app --yes", Stdout: ".*deleted /etcd/app/rule=.*", Stderr: ".*"}.On(t, n)
 	})
 }
 

@@ -23,10 +23,11 @@ func (m Moment) Versions(ctx context.Context, paths []string) (map[string]*clien
 	}
 	var mu sync.Mutex // guards files
 	files := make(map[string]*client.File, len(paths))
-	add := func(f client.File) {
+	add := func(f client.File) error {
 		mu.Lock()
 		defer mu.Unlock()
 		files[f.Path] = &f
+		return m.Hold(&f)
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxReads)
@@ -39,7 +40,7 @@ func (m Moment) Versions(ctx context.Context, paths []string) (map[string]*clien
 				f, err := m.DB.Get(ctx, p, client.AtRev(m.Rev))
 				switch {
 				case err == nil:
-					add(f)
+					return add(f)
 				case errors.Is(err, client.ErrNotExist), errors.Is(err, client.ErrIsDir):
 					return nil
 				}
@@ -53,18 +54,18 @@ func (m Moment) Versions(ctx context.Context, paths []string) (map[string]*clien
 
 // list calls add with the files in dir that have one of the paths, and reports whether it has
 // found all. It gives up after an error, or if single reads would be faster.
-func (m Moment) list(ctx context.Context, dir string, paths []string, add func(client.File)) bool {
+func (m Moment) list(ctx context.Context, dir string, paths []string, add func(client.File) error) bool {
 	wanted := make(map[string]bool, len(paths))
 	for _, p := range paths {
 		wanted[p] = true
 	}
 	left := listedPerRead * len(paths)
 	for f, err := range m.DB.Walk(ctx, path.Join(dir, "*"), client.AtRev(m.Rev), client.Limit(left)) {
+		if err == nil && wanted[f.Path] {
+			err = add(f)
+		}
 		if err != nil {
 			return false
-		}
-		if wanted[f.Path] {
-			add(f)
 		}
 		left--
 	}

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 )
 
 // load sets the files /d/000 to /d/count to loaded, with a plan that expects none of them.
@@ -38,10 +37,9 @@ func TestLoad(t *testing.T) {
 		{Replace, 299, 1, 0, loaded},
 	}
 	for _, tt := range tests {
-		clitest.Of().OnNode(t, func(t *testing.T, n *clitest.Node) {
-			db := n.DB
-			n.Write(t, "/d/150", loaded)
-			n.Write(t, "/d/200", "other")
+		onNode(t, func(t *testing.T, db *client.Client) {
+			write(t, db, "/d/150", loaded)
+			write(t, db, "/d/200", "other")
 			l, err := load(t, db, tt.existing, 300)
 			other, refused := errors.AsType[*OtherError](err)
 			if refused != (tt.existing == Refuse) || refused && other.Path != "/d/200" || !refused && err != nil {
@@ -54,7 +52,7 @@ func TestLoad(t *testing.T) {
 				t.Errorf("%d: %q, %v", tt.existing, f.Value, err)
 			}
 			if refused {
-				n.Write(t, "/d/200", loaded)
+				write(t, db, "/d/200", loaded)
 			}
 			l, err = load(t, db, tt.existing, 300)
 			if want := 300 - 2 - 191; refused && (err != nil || l.Done.Files != want) || !refused && (err != nil || l.Done.Files != 0) {
@@ -67,10 +65,10 @@ func TestLoad(t *testing.T) {
 // A reversal reports how many transactions it needs. It does not change a file that
 // was written after the plan was made.
 func TestRevert(t *testing.T) {
-	onNode(t, func(t *testing.T, n *clitest.Node, db *client.Client) {
+	onNode(t, func(t *testing.T, db *client.Client) {
 		ctx := t.Context()
-		fill(t, n, "/d", 200)
-		n.Write(t, "/x", "a file")
+		fill(t, db, "/d", 200)
+		write(t, db, "/x", "a file")
 		was, err := db.Rev(ctx)
 		if err != nil {
 			t.Fatal(err)
@@ -94,15 +92,15 @@ func TestRevert(t *testing.T) {
 			return r
 		}
 		r := plan()
-		if count, err := r.Transactions(ctx, db, strings.Repeat("m", 6000)); len(r) != 201 || count != 2 {
+		if count, err := r.Transactions(ctx, db, Operation{Message: strings.Repeat("m", 6000)}); len(r) != 201 || count != 2 {
 			t.Errorf("%d changes in %d transactions, %v", len(r), count, err)
 		}
-		n.Write(t, "/d/150", "meanwhile")
-		if done, err := r.Do(ctx, db, ""); !errors.Is(err, client.ErrRevMismatch) || done.Files != 0 {
+		write(t, db, "/d/150", "meanwhile")
+		if done, err := r.Do(ctx, db, Operation{}); !errors.Is(err, client.ErrRevMismatch) || done.Files != 0 {
 			t.Errorf("with a file written after the plan: %+v, %v", done, err)
 		}
 		r = plan()
-		if done, err := r.Do(ctx, db, ""); err != nil || done.Files != 201 {
+		if done, err := r.Do(ctx, db, Operation{}); err != nil || done.Files != 201 {
 			t.Errorf("second run: %+v, %v", done, err)
 		}
 		if f, err := db.Get(ctx, "/d/150"); err != nil || string(f.Value) != "value 150" {

@@ -1,8 +1,10 @@
 package tree
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/doozer-store/doozer/client"
@@ -13,13 +15,29 @@ import (
 // Copy copies files from one Side to another. It writes only files that differ, and
 // only if they have not changed since they were read. It leaves files that exist
 // only in to.
+//
+// It neither copies nor overwrites an etcd key with a lease. In a directory it omits and
+// counts those, and for a single file it fails.
 func Copy(ctx context.Context, db *client.Client, from, to Side, message string) (Done, error) {
-	return copying(db, from, to).run(ctx, db, message)
+	var leased int
+	done, err := copying(db, from, to, &leased).run(ctx, db, Operation{"cp", message})
+	done.Leased = leased
+	return done, err
 }
 
-// copying returns the changes of Copy.
-func copying(db *client.Client, from, to Side) changes {
+// CheckLease returns an error if f is an etcd key with a lease, which no write of a file can keep.
+// f may be nil.
+func CheckLease(f *client.File) error {
+	if f == nil || !livestate.IsLeasedKey(f.Path, f.Message, f.Rev) {
+		return nil
+	}
+	return fmt.Errorf("%s is an etcd key with a lease, and would then never expire: wait until it is gone, or write it with 'doozer set'", f.Path)
+}
+
+// copying returns the changes of Copy. They count the files that they omit in leased.
+func copying(db *client.Client, from, to Side, leased *int) changes {
 	return func(ctx context.Context, b *batch) error {
+		*leased = 0
 		b.guard = Guard{Dir: to.Path, Rev: to.Rev}
 		differences := compare(source{from.base(), from.files(ctx, db)}, source{to.base(), to.changingFiles(ctx, db)})
 		if from.Rev < to.Rev && b.limit == 0 {
@@ -27,15 +45,23 @@ func copying(db *client.Client, from, to Side) changes {
 			differences = readAhead(differences, maxReadAhead)
 		}
 		for d, err := range differences {
-			if d.A == nil {
-				b.guard = Guard{} // the target has other files, which may change
-			}
-			if err == nil && d.A != nil {
-				path := to.Path + d.Name
-				err = b.add(ctx, []client.Cond{b.expect(path, d.B)}, client.SetOp(path, d.A.Value))
-			}
 			if err != nil {
 				return err
+			}
+			hasLease := cmp.Or(CheckLease(d.A), CheckLease(d.B))
+			switch {
+			case d.A == nil:
+				b.guard = Guard{} // the target has other files, which may change
+			case hasLease != nil && d.Name == "":
+				return hasLease
+			case hasLease != nil:
+				b.guard = Guard{}
+				*leased++
+			default:
+				path := to.Path + d.Name
+				if err := b.add(ctx, []client.Cond{b.expect(path, d.B)}, client.SetOp(path, d.A.Value)); err != nil {
+					return err
+				}
 			}
 		}
 		return nil
@@ -51,9 +77,9 @@ func (e *ExistsError) Error() string {
 
 // Move moves the file or directory from.Path to the path in to. It writes each file
 // to its new path and deletes the old one in the same transaction, if the file has
-// not changed since it was read and its new path is free.
+// not changed since it was read and its new path is free. It refuses an etcd key with a lease.
 func Move(ctx context.Context, db *client.Client, from Side, to, message string) (Done, error) {
-	done, err := move(db, from, to).run(ctx, db, message)
+	done, err := move(db, from, to).run(ctx, db, Operation{"mv", message})
 	if mismatch, ok := errors.AsType[*client.RevMismatchError](err); ok && strings.HasPrefix(mismatch.Path+"/", to+"/") {
 		err = &ExistsError{mismatch.Path}
 	}
@@ -65,7 +91,7 @@ func move(db *client.Client, from Side, to string) changes {
 	return func(ctx context.Context, b *batch) error {
 		b.guard = Guard{Dir: from.Path, Rev: from.Rev}
 		for f, err := range from.changingFiles(ctx, db) {
-			if err != nil {
+			if err := cmp.Or(err, CheckLease(&f)); err != nil {
 				return err
 			}
 			path := to + f.Path[len(from.Path):]
@@ -104,7 +130,7 @@ func Remove(ctx context.Context, db *client.Client, dir, message string) (Done, 
 		return Done{}, err
 	}
 	var found Removed
-	done, err := removal(db, Side{dir, rev}, message, &found).run(ctx, db, message)
+	done, err := removal(db, Side{dir, rev}, message, &found).run(ctx, db, Operation{"del", message})
 	done.Removed = found
 	return done, err
 }

@@ -96,27 +96,37 @@ func (l *Loader) Write(ctx context.Context, p Plan, progress func()) (err error)
 		for d := range p.sorted {
 			files = append(files, *d.A)
 		}
-		return l.retry(ctx, files)
+		return l.retry(ctx, files, l.message)
 	}
 	if !errors.Is(err, ErrNeedsBatches) {
 		return err
 	}
-	if err := p.Check(ctx, l.db, l.message); err != nil && !errors.Is(err, client.ErrRevMismatch) {
+	op := Operation{"load", l.message}
+	if err := changes(p.add).check(ctx, l.db, op); err != nil && !errors.Is(err, client.ErrRevMismatch) {
 		return err
 	}
 	send := func(ctx context.Context, t client.Txn) (int64, error) {
 		defer progress()
-		if err := l.send(ctx, t); !errors.Is(err, client.ErrRevMismatch) {
-			return 0, err
+		sent := len(l.Done.Revs)
+		if err := l.sendBatch(ctx, t); err != nil || len(l.Done.Revs) == sent {
+			return nothingSent, err
 		}
-		files := make([]client.File, len(t.Do))
-		for i, op := range t.Do {
-			files[i] = client.File{Path: op.Path, Value: op.Value}
-		}
-		return 0, l.retry(ctx, files)
+		return l.Done.Revs[sent], nil
 	}
-	_, err = changes(p.add).sendBatches(ctx, l.db, &batch{send: send, txn: client.Txn{Message: l.message}})
+	_, err = changes(p.add).sendBatches(ctx, l.db, &batch{send: send, op: op})
 	return err
+}
+
+// sendBatch sends t. After a conflict, it sends what remains of it.
+func (l *Loader) sendBatch(ctx context.Context, t client.Txn) error {
+	if err := l.send(ctx, t); !errors.Is(err, client.ErrRevMismatch) {
+		return err
+	}
+	files := make([]client.File, len(t.Do))
+	for i, op := range t.Do {
+		files[i] = client.File{Path: op.Path, Value: op.Value}
+	}
+	return l.retry(ctx, files, t.Message)
 }
 
 // send sends t, and counts its files.
@@ -131,13 +141,14 @@ func (l *Loader) send(ctx context.Context, t client.Txn) error {
 }
 
 // retry compares files with the store again, and writes those that differ in one transaction.
-func (l *Loader) retry(ctx context.Context, files []client.File) error {
+func (l *Loader) retry(ctx context.Context, files []client.File, message string) error {
 	for range maxTries {
 		found, err := Lookup(ctx, l.db, files)
 		if err != nil {
 			return err
 		}
 		t, same, kept, err := l.transaction(files, found)
+		t.Message = message
 		if err == nil && len(t.Do) > 0 {
 			err = l.send(ctx, t)
 		}
@@ -153,7 +164,6 @@ func (l *Loader) retry(ctx context.Context, files []client.File) error {
 // transaction returns a transaction that writes the files that differ, on the
 // condition that they are still as found.
 func (l *Loader) transaction(files []client.File, found []Present) (t client.Txn, same, kept int, err error) {
-	t.Message = l.message
 	for i, f := range files {
 		cond := client.Unchanged(f.Path, found[i].Rev)
 		switch {

@@ -10,22 +10,35 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/store"
 )
 
-// onNode runs fn with a new node and a client of it. The first write has rev 11.
-func onNode(t *testing.T, fn func(t *testing.T, n *clitest.Node, db *client.Client)) {
+// OnNode runs fn with a client of a new node, whose history has that many revs, or the default for
+// 0. A node imports this package, so only an external test can start one: see node_test.go.
+var OnNode func(t *testing.T, history int64, fn func(*testing.T, *client.Client))
+
+// onNode is OnNode with the default history.
+func onNode(t *testing.T, fn func(t *testing.T, db *client.Client)) {
 	t.Helper()
-	clitest.Program(nil).OnNode(t, func(t *testing.T, n *clitest.Node) { fn(t, n, n.DB) })
+	OnNode(t, 0, fn)
+}
+
+// write writes a file, and returns the rev.
+func write(t *testing.T, db *client.Client, path, value string) int64 {
+	t.Helper()
+	rev, err := db.Set(t.Context(), path, []byte(value))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return rev
 }
 
 // fill writes count files to dir.
-func fill(t *testing.T, n *clitest.Node, dir string, count int) {
+func fill(t *testing.T, db *client.Client, dir string, count int) {
 	t.Helper()
 	for i := range count {
-		n.Write(t, fmt.Sprintf("%s/%03d", dir, i), fmt.Sprint("value ", i))
+		write(t, db, fmt.Sprintf("%s/%03d", dir, i), fmt.Sprint("value ", i))
 	}
 }
 
@@ -44,18 +57,18 @@ func paths(t *testing.T, db *client.Client, glob string) (found []string) {
 // A removal in batches stops at a file that was written after the list was read. A
 // second run completes it, in one transaction.
 func TestRemove(t *testing.T) {
-	onNode(t, func(t *testing.T, n *clitest.Node, db *client.Client) {
-		fill(t, n, "/d", 300)
-		n.Write(t, "/dd", "stays")
+	onNode(t, func(t *testing.T, db *client.Client) {
+		fill(t, db, "/d", 300)
+		listed := write(t, db, "/dd", "stays")
 		ctx := t.Context()
-		b := newBatch(db, "")
+		b := newBatch(db, Operation{})
 		b.size = 128 * (2*len("/d/000") + store.MaxName)
 		var err error
 		for i, path := range paths(t, db, "/d/**") {
 			if i == 200 {
-				n.Write(t, path, "later")
+				write(t, db, path, "later")
 			}
-			if err = b.add(ctx, []client.Cond{client.Unchanged(path, 311)}, client.DelOp(path)); err != nil {
+			if err = b.add(ctx, []client.Cond{client.Unchanged(path, listed)}, client.DelOp(path)); err != nil {
 				break
 			}
 		}
@@ -63,7 +76,7 @@ func TestRemove(t *testing.T) {
 			t.Errorf("with a changed file: %v, done %+v, %d files remain", err, b.done, remaining)
 		}
 		done, err := Remove(ctx, db, "/d", "")
-		if err != nil || done.Files != 172 || !slices.Equal(done.Revs, Revs{314}) {
+		if err != nil || done.Files != 172 || !slices.Equal(done.Revs, Revs{listed + 3}) {
 			t.Errorf("second run: %+v, %v", done, err)
 		}
 		if remaining := paths(t, db, "/d**"); !slices.Equal(remaining, []string{"/dd"}) {
@@ -87,11 +100,10 @@ func values(t *testing.T, db *client.Client, dir string) map[string]string {
 
 // An existing file stops a move before its first transaction.
 func TestMove(t *testing.T) {
-	onNode(t, func(t *testing.T, n *clitest.Node, db *client.Client) {
-		fill(t, n, "/d", 200)
+	onNode(t, func(t *testing.T, db *client.Client) {
+		fill(t, db, "/d", 200)
 		want := values(t, db, "/d")
-		n.Write(t, "/e/100", "in the way")
-		from := Side{Path: "/d", Rev: 211}
+		from := Side{Path: "/d", Rev: write(t, db, "/e/100", "in the way")}
 		done, err := Move(t.Context(), db, from, "/e", "")
 		exists, ok := errors.AsType[*ExistsError](err)
 		if !ok || exists.Path != "/e/100" || done.Files != 0 {
@@ -121,11 +133,12 @@ func TestCopy(t *testing.T) {
 		seeds = 3
 	}
 	for seed := range seeds {
-		onNode(t, func(t *testing.T, n *clitest.Node, db *client.Client) {
+		onNode(t, func(t *testing.T, db *client.Client) {
 			r := rand.New(rand.NewPCG(seed, 0))
+			var rev int64
 			for range 200 {
 				dir := []string{"/a", "/b"}[r.IntN(2)]
-				n.Write(t, fmt.Sprintf("%s/%c/%c", dir, 'a'+rune(r.IntN(9)), ' '+rune(r.IntN(9))), fmt.Sprint(r.IntN(3)))
+				rev = write(t, db, fmt.Sprintf("%s/%c/%c", dir, 'a'+rune(r.IntN(9)), ' '+rune(r.IntN(9))), fmt.Sprint(r.IntN(3)))
 			}
 			a, b := values(t, db, "/a"), values(t, db, "/b")
 			writes := 0
@@ -135,11 +148,11 @@ func TestCopy(t *testing.T) {
 				}
 				b[name] = value
 			}
-			done, err := Copy(t.Context(), db, Side{"/a", 210}, Side{"/b", 210}, "")
+			done, err := Copy(t.Context(), db, Side{"/a", rev}, Side{"/b", rev}, "")
 			if err != nil || done.Files != writes || !maps.Equal(values(t, db, "/b"), b) || !maps.Equal(values(t, db, "/a"), a) {
 				t.Errorf("seed %d: %+v, %v, want %d writes", seed, done, err, writes)
 			}
-			done, err = Copy(t.Context(), db, Side{"/a", 210}, Side{"/b", 210 + int64(len(done.Revs))}, "")
+			done, err = Copy(t.Context(), db, Side{"/a", rev}, Side{"/b", rev + int64(len(done.Revs))}, "")
 			if err != nil || done.Files != 0 {
 				t.Errorf("seed %d, a second run: %+v, %v", seed, done, err)
 			}
@@ -149,11 +162,11 @@ func TestCopy(t *testing.T) {
 
 // Copy does not overwrite a file that was written after the comparison.
 func TestCopyLate(t *testing.T) {
-	onNode(t, func(t *testing.T, n *clitest.Node, db *client.Client) {
-		n.Write(t, "/a", "old")
-		n.Write(t, "/b", "older")
-		n.Write(t, "/b", "new")
-		_, err := Copy(t.Context(), db, Side{"/a", 12}, Side{"/b", 12}, "")
+	onNode(t, func(t *testing.T, db *client.Client) {
+		write(t, db, "/a", "old")
+		compared := write(t, db, "/b", "older")
+		write(t, db, "/b", "new")
+		_, err := Copy(t.Context(), db, Side{"/a", compared}, Side{"/b", compared}, "")
 		f, getErr := db.Get(t.Context(), "/b")
 		if !errors.Is(err, client.ErrRevMismatch) || getErr != nil || string(f.Value) != "new" {
 			t.Errorf("copy = %v; the file is %q, %v", err, f.Value, getErr)

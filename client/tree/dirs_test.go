@@ -6,18 +6,17 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/store"
 )
 
 // TestPredictedSize moves files to other directories in batches. The checker must predict
 // the size that the store then reports.
 func TestPredictedSize(t *testing.T) {
-	clitest.Program(nil).OnNode(t, func(t *testing.T, n *clitest.Node) {
-		n.Write(t, store.LimitsFile, "/d 1MiB\n")
-		n.Write(t, "/d/old/7/stays", "")
+	onNode(t, func(t *testing.T, db *client.Client) {
+		write(t, db, store.LimitsFile, "/d 1MiB\n")
+		write(t, db, "/d/old/7/stays", "")
 		for i := range 100 {
-			n.Write(t, fmt.Sprintf("/d/old/%d/%d", i/2, i), "")
+			write(t, db, fmt.Sprintf("/d/old/%d/%d", i/2, i), "")
 		}
 		move := changes(func(ctx context.Context, b *batch) error {
 			for i := range 100 {
@@ -29,15 +28,15 @@ func TestPredictedSize(t *testing.T) {
 			}
 			return nil
 		})
-		c := newChecker(n.DB)
+		c := newChecker(db)
 		send := func(ctx context.Context, t client.Txn) (int64, error) { return 0, c.check(ctx, t) }
-		for _, b := range []*batch{{send: send, sizes: c.sizes}, newBatch(n.DB, "")} {
+		for _, b := range []*batch{{send: send, sizes: c.sizes}, newBatch(db, Operation{})} {
 			b.size = 20 << 10
 			if err := move.fill(t.Context(), b); err != nil {
 				t.Fatal(err)
 			}
 		}
-		limits, err := n.DB.DirLimits(t.Context())
+		limits, err := db.DirLimits(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}

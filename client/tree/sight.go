@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/doozer-store/doozer/client"
 )
@@ -15,6 +16,7 @@ type Sight struct {
 	Globs, Dirs []string
 	Limited     bool // the caller may not read all files
 	Excepts     bool // its rule may hide files that match Globs
+	excepted    []string
 }
 
 // SightOf asks a node for the rights of the caller.
@@ -23,7 +25,7 @@ func SightOf(ctx context.Context, db *client.Client) (*Sight, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Sight{Globs: []string{"/**"}, Dirs: []string{"/"}}
+	s := &Sight{Globs: []string{"/**"}, Dirs: []string{"/"}, excepted: rights.Excepted}
 	s.Excepts = len(rights.Excepted) > 0
 	s.Limited = s.Excepts
 	if !slices.Contains(rights.Readable, "/") {
@@ -32,6 +34,18 @@ func SightOf(ctx context.Context, db *client.Client) (*Sight, error) {
 		s.Dirs = rights.Readable
 	}
 	return s, nil
+}
+
+// MayHide reports whether the rule may except a file at or below path.
+func (s *Sight) MayHide(path string) bool {
+	dir := strings.TrimSuffix(path, "/") + "/"
+	return slices.ContainsFunc(s.excepted, func(glob string) bool {
+		start := glob + "/"
+		if i := strings.IndexAny(glob, "*?"); i >= 0 {
+			start = glob[:i]
+		}
+		return strings.HasPrefix(start, dir) || strings.HasPrefix(dir, start)
+	})
 }
 
 // IsExcepted reports whether err denies one of s.Globs, because the rule excepts all its files.

@@ -8,18 +8,15 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
-	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/server/boot"
 )
 
 // manyFiles needs three pages of a walk.
 const manyFiles = 2100
 
 // withShortHistory runs fn with a node whose history has fewer revs than the batches of one page.
-func withShortHistory(t *testing.T, fn func(t *testing.T, n *clitest.Node)) {
+func withShortHistory(t *testing.T, fn func(t *testing.T, db *client.Client)) {
 	t.Helper()
-	clitest.Program(nil).OnCluster(t, doozertest.Options{Configure: func(c *boot.Config) { c.History = 4 }}, fn)
+	OnNode(t, 4, fn)
 }
 
 // fillMany writes manyFiles files to dir in one transaction, and returns its rev.
@@ -46,17 +43,21 @@ func TestBatchesFillTheHistory(t *testing.T) {
 	}{
 		{"remove", func(db *client.Client, _, now int64) changes { return removal(db, Side{"/d", now}, "", new(Removed)) }, "", "other"},
 		{"move", func(db *client.Client, _, now int64) changes { return move(db, Side{"/d", now}, "/e") }, "", "new"},
-		{"copy", func(db *client.Client, _, now int64) changes { return copying(db, Side{"/d", now}, Side{"/e", now}) }, "new", "new"},
-		{"restore", func(db *client.Client, old, now int64) changes { return copying(db, Side{"/d", old}, Side{"/d", now}) }, "old", "other"},
+		{"copy", func(db *client.Client, _, now int64) changes {
+			return copying(db, Side{"/d", now}, Side{"/e", now}, new(0))
+		}, "new", "new"},
+		{"restore", func(db *client.Client, old, now int64) changes {
+			return copying(db, Side{"/d", old}, Side{"/d", now}, new(0))
+		}, "old", "other"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			withShortHistory(t, func(t *testing.T, n *clitest.Node) {
+			withShortHistory(t, func(t *testing.T, db *client.Client) {
 				if row.name != "move" {
-					fillMany(t, n.DB, "/e", "other")
+					fillMany(t, db, "/e", "other")
 				}
-				old := fillMany(t, n.DB, "/d", "old")
-				now := fillMany(t, n.DB, "/d", "new")
-				done, err := row.changes(n.DB, old, now).inBatches(t.Context(), n.DB, "")
+				old := fillMany(t, db, "/d", "old")
+				now := fillMany(t, db, "/d", "new")
+				done, err := row.changes(db, old, now).inBatches(t.Context(), db, Operation{})
 				if err != nil || done.Files != manyFiles {
 					t.Fatalf("%+v, %v; want %d files", done, err, manyFiles)
 				}
@@ -65,7 +66,7 @@ func TestBatchesFillTheHistory(t *testing.T) {
 					for i := 0; i < manyFiles && value != ""; i++ {
 						want[fmt.Sprintf("/%04d", i)] = fmt.Sprint(value, i)
 					}
-					if got := values(t, n.DB, dir); !maps.Equal(got, want) {
+					if got := values(t, db, dir); !maps.Equal(got, want) {
 						t.Errorf("%s has %d files, want %d with the value %q", dir, len(got), len(want), value)
 					}
 				}
@@ -77,32 +78,32 @@ func TestBatchesFillTheHistory(t *testing.T) {
 // After its rev has left the history, a walk still leaves out new files, and a condition still
 // fails for a changed one.
 func TestWalkChangingAfterOtherWrites(t *testing.T) {
-	withShortHistory(t, func(t *testing.T, n *clitest.Node) {
+	withShortHistory(t, func(t *testing.T, db *client.Client) {
 		ctx := t.Context()
-		rev := fillMany(t, n.DB, "/d", "")
+		rev := fillMany(t, db, "/d", "")
 		found := map[string]client.File{}
-		for f, err := range walkChanging(ctx, n.DB, "/d/**", rev) {
+		for f, err := range walkChanging(ctx, db, "/d/**", rev) {
 			if _, twice := found[f.Path]; err != nil || twice {
 				t.Fatalf("%s: %v; yielded twice: %v", f.Path, err, twice)
 			}
 			found[f.Path] = f
 			if len(found) == 1 {
-				n.Write(t, "/d/new", "")
+				write(t, db, "/d/new", "")
 				for range 10 {
-					n.Write(t, "/d/2000", "changed")
+					write(t, db, "/d/2000", "changed")
 				}
 			}
 		}
 		if _, ok := found["/d/new"]; ok || len(found) != manyFiles {
 			t.Errorf("%d files, want %d; the new one: %v", len(found), manyFiles, ok)
 		}
-		_, err := n.DB.Txn(ctx, client.Txn{If: []client.Cond{client.Unchanged("/d/2000", found["/d/2000"].Rev)}})
+		_, err := db.Txn(ctx, client.Txn{If: []client.Cond{client.Unchanged("/d/2000", found["/d/2000"].Rev)}})
 		if !errors.Is(err, client.ErrRevMismatch) {
 			t.Errorf("the condition on the changed file: %v, want %v", err, client.ErrRevMismatch)
 		}
 
 		var first error
-		for _, first = range walkChanging(ctx, n.DB, "/d/**", rev) {
+		for _, first = range walkChanging(ctx, db, "/d/**", rev) {
 			break
 		}
 		if !errors.Is(first, client.ErrTooLate) {

@@ -1,0 +1,124 @@
+package undo
+
+// This file finds the revs of a change that took several. tree.Reason describes their marks.
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net"
+	"slices"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/fileset"
+	"github.com/doozer-store/doozer/client/tree"
+)
+
+// seriesID identifies a change of several revs. Anyone can write a mark, so it includes the author.
+type seriesID struct {
+	first  int64
+	author string
+}
+
+// series has the known revs of such a change.
+type series struct {
+	revs  map[int]int64 // by the number of the part
+	parts int           // 0 until the last one is known
+}
+
+func (s *series) complete() bool { return len(s.revs) == s.parts }
+
+// hasGap reports whether a part is missing although a later one is known. Otherwise an incomplete
+// change may just have stopped halfway.
+func (s *series) hasGap() bool { return slices.Max(slices.Collect(maps.Keys(s.revs))) > len(s.revs) }
+
+// allSeries has the series to which some revs belong.
+type allSeries map[seriesID]*series
+
+// add records the mark of ev, if it has one. It begins another series only if isNew is set.
+func (all allSeries) add(ev *client.Event, isNew bool) {
+	r := tree.ParseReason(ev.Message)
+	if r.Part == 0 && r.Continues == "" {
+		return
+	}
+	if r.Part == 0 {
+		r.Part = 1
+		r.First = ev.Rev
+	}
+	id := seriesID{r.First, ev.Author}
+	if host, _, err := net.SplitHostPort(ev.Author); err == nil { // the port differs between connections
+		id.author = host
+	}
+	if all[id] == nil && isNew {
+		all[id] = &series{revs: map[int]int64{}}
+	}
+	if s := all[id]; s != nil {
+		s.revs[r.Part] = ev.Rev
+		if r.Continues == "" {
+			s.parts = r.Part
+		}
+	}
+}
+
+// firstIncomplete returns the first rev of the series that lack a part, or 0.
+func (all allSeries) firstIncomplete() (first int64) {
+	for id, s := range all {
+		if !s.complete() && (first == 0 || id.first < first) {
+			first = id.first
+		}
+	}
+	return first
+}
+
+// findParts searches the log of scope for the parts that the series lack.
+func (c *Planner) findParts(ctx context.Context, now tree.Moment, all allSeries, scope []fileset.Files) error {
+	for _, files := range scope {
+		first := all.firstIncomplete()
+		if first == 0 || first > now.Rev {
+			break
+		}
+		log := c.LogOf(ctx, now.DB, files)
+		for ev, err := range log(client.From(first), client.To(now.Rev), client.NoValues(), client.Thinned(func(int64) {})) {
+			if errors.Is(err, client.ErrTooLate) || errors.Is(err, client.ErrDenied) { // the series stays incomplete
+				break
+			}
+			if err != nil {
+				return err
+			}
+			all.add(&ev, false)
+			if all.firstIncomplete() == 0 {
+				break
+			}
+		}
+	}
+	return nil
+}
+
+// compare returns the revs of the series that are not in named, and a note for each series that
+// isn't wholly in it.
+func (all allSeries) compare(named tree.Revs) (others tree.Revs, notes []Note) {
+	for _, s := range all {
+		whole := tree.Revs(slices.Sorted(maps.Values(s.revs)))
+		var part tree.Revs
+		for _, rev := range whole {
+			if _, ok := slices.BinarySearch(named, rev); ok {
+				part = append(part, rev)
+			} else {
+				others = append(others, rev)
+			}
+		}
+		if s.hasGap() {
+			notes = append(notes, Note{Kind: PartsLost, Revs: whole})
+			continue
+		}
+		if len(part) < len(whole) {
+			notes = append(notes, Note{Kind: PartOfChange, Revs: part, Whole: whole})
+		}
+		if !s.complete() {
+			notes = append(notes, Note{Kind: Unfinished, Revs: whole})
+		}
+	}
+	slices.Sort(others)
+	slices.SortStableFunc(notes, func(a, b Note) int { return slices.Compare(a.Revs, b.Revs) })
+	return others, notes
+}

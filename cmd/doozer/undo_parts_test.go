@@ -1,0 +1,182 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	doozerpb "github.com/doozer-store/doozer/proto"
+)
+
+// discarded matches what the preview of a revert says about later changes.
+const discarded = "([^\n]*; revert would discard that[^\n]*\n)+"
+
+// beforeTxn calls f when a later verb sends its first transaction.
+func beforeTxn(n *clitest.Node, f func()) {
+	once := sync.OnceFunc(f)
+	n.Intercept(func(m any) {
+		if req, ok := m.(*doozerpb.Request); ok && req.GetTxn() != nil {
+			once()
+		}
+	})
+}
+
+// afterFirstTxn calls f when the first transaction of a later verb has been applied.
+func afterFirstTxn(t *testing.T, n *clitest.Node, f func()) {
+	before := currentRev(t, n.DB)
+	once := sync.OnceFunc(f)
+	n.Intercept(func(m any) {
+		if res, ok := m.(*doozerpb.Response); ok && res.GetTxn().GetRev() > before {
+			once()
+		}
+	})
+}
+
+// TestUndoOfOnePart checks that undo finds all revs of each verb from any of them, although
+// another client has written in between.
+func TestUndoOfOnePart(t *testing.T) {
+	for _, line := range []string{
+		"apply files /b --yes -m why", "load dump", "cp -r /a /b", "mv /a /b", "del -r /a", "undo FILLED", "revert /a --to EMPTY",
+		"access apply rules --yes",
+	} {
+		withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+			files := 30
+			if strings.HasPrefix(line, "access") {
+				files = manyFiles
+			}
+			saveAs(t, "dump", dumpOf("/b", files, "x"))
+			var fill []client.Op
+			for i := range files {
+				saveAs(t, fmt.Sprint("files/", i), "x")
+				saveAs(t, fmt.Sprint("rules/team", i), "read /team/**\n")
+				fill = append(fill, client.SetOp(fmt.Sprint("/a/", i), nil))
+			}
+			transact(t, n, fill...)
+			before := currentRev(t, n.DB)
+			n.LimitTxn(256) // a batch has one file
+			afterFirstTxn(t, n, func() { n.Write(t, "/other", "") })
+			line = strings.NewReplacer("FILLED", fmt.Sprint(before), "EMPTY", fmt.Sprint(before-1)).Replace(line)
+			clitest.Step{Line: line, Stdout: ".*", Stderr: ".*"}.On(t, n)
+			last := currentRev(t, n.DB)
+			whole := fmt.Sprintf("%d %d-%d", before+1, before+3, last)
+			for _, part := range []int64{before + 1, before + 3, last} {
+				refusal := fmt.Sprintf(".*: rev %d is only a part of a change that took the revs %s; nothing was undone;.*", part, whole)
+				clitest.Step{Line: fmt.Sprint("undo ", part), Status: cli.StatusError, Stderr: refusal}.On(t, n)
+			}
+			selected := fmt.Sprint("undo --dry-run --only '/**' ", last)
+			clitest.Step{Line: selected, Stdout: ".+", Stderr: ".*took the revs " + whole + "\n.*"}.On(t, n)
+			if stderr := stderrOf(t, n, "undo "+whole); strings.Contains(stderr, "only a part") {
+				t.Errorf("after %s, the undo of all revs says %q", line, stderr)
+			}
+		})
+	}
+}
+
+// TestUndoOfIncompleteChange checks that undo says if it can't find all parts, and that the mark
+// of another author is no part.
+func TestUndoOfIncompleteChange(t *testing.T) {
+	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+		clitest.Step{Line: "access add bob --write '/**' --out bob.key"}.On(t, n)
+		clitest.Step{Line: "set /a 1 -m '(load continues)'"}.On(t, n)
+		first := currentRev(t, n.DB)
+		clitest.Step{Line: fmt.Sprintf("set /b 1 -a bob.key -m '(part 2, since rev %d)'", first)}.On(t, n)
+		stderr := fmt.Sprintf(".*found no end of the change of rev %d: .*deleted /a\n", first)
+		clitest.Step{Line: fmt.Sprint("undo ", first), Stderr: stderr}.On(t, n)
+	})
+}
+
+// TestUndoOfChangeWithLostPart lets the history drop the first of two parts.
+func TestUndoOfChangeWithLostPart(t *testing.T) {
+	withKeys(t, smallHistory, func(t *testing.T, n *clitest.Node) {
+		clitest.Step{Line: "set /busy 1 -m '(load continues)'"}.On(t, n)
+		clitest.Step{Line: fmt.Sprintf("set /quiet 1 -m '(part 2, since rev %d)'", currentRev(t, n.DB))}.On(t, n)
+		last := currentRev(t, n.DB)
+		for range 200 {
+			n.Write(t, "/busy", "2")
+		}
+		const lost = ".*is only a part of a change, and other parts have left the history or are hidden from you"
+		clitest.Step{Line: fmt.Sprint("undo ", last), Status: cli.StatusError, Stderr: lost + "; nothing was undone; .*--only\n"}.On(t, n)
+		clitest.Step{Line: fmt.Sprint("undo --only /quiet ", last), Stderr: lost + "\n.*deleted /quiet\n"}.On(t, n)
+	})
+}
+
+// TestPartialRevertIgnoresSkippedFiles changes files that a partial revert would skip anyway.
+func TestPartialRevertIgnoresSkippedFiles(t *testing.T) {
+	for path, status := range map[string]int{"/app/jobs/new": cli.StatusDone, "/app/jobs/keep": cli.StatusCondition} {
+		withKeys(t, smallHistory, func(t *testing.T, n *clitest.Node) {
+			n.Write(t, "/app/jobs/keep", "x")
+			good := n.Write(t, "/app/limit", "10")
+			churn(t, n, "/app/jobs")
+			n.Write(t, "/app/limit", "1000")
+			beforeTxn(n, func() { n.Write(t, path, "y") })
+			clitest.Step{Line: fmt.Sprint("revert /app --partial --to ", good), Status: status, Stderr: ".*skipped the files in /app/jobs.*"}.On(t, n)
+		})
+	}
+}
+
+// TestRevertNoticesNewFile creates a file during reverts that have no condition on a directory.
+func TestRevertNoticesNewFile(t *testing.T) {
+	for _, tt := range []struct {
+		glob, path string
+		batches    bool
+		status     int
+	}{
+		{"/**", "/g/new", false, cli.StatusError},
+		{"/g/*.conf", "/g/new.conf", false, cli.StatusError},
+		{"/g/*.conf", "/g/new.txt", false, cli.StatusDone},
+		{"/**", "/sequence/n", false, cli.StatusDone},
+		{"/g/**", "/g/new", true, cli.StatusError},
+	} {
+		withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+			good := currentRev(t, n.DB)
+			for i := range 30 {
+				n.Write(t, fmt.Sprintf("/g/%d.conf", i), "x")
+			}
+			write := func() { n.Write(t, tt.path, "7") }
+			if tt.batches {
+				n.LimitTxn(256)
+				afterFirstTxn(t, n, write)
+			} else {
+				beforeTxn(n, write)
+			}
+			step := clitest.Step{Line: fmt.Sprintf("revert '%s' --to %d", tt.glob, good), Status: tt.status, Stdout: ".*", Stderr: ".*"}
+			if tt.status != cli.StatusDone {
+				step.Stderr = ".*" + tt.path + " was changed by another client; 30 files were reverted.*repeat the command.*"
+			}
+			step.On(t, n)
+		})
+	}
+}
+
+// TestPreviewNamesEveryLoss lets Ann mend a file twice, before Bob deletes it. Many files are
+// looked up in the log of their directory, and few in their own.
+func TestPreviewNamesEveryLoss(t *testing.T) {
+	for _, files := range []int{1, 30} {
+		withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+			for _, name := range []string{"ann", "bob"} {
+				clitest.Step{Line: fmt.Sprintf("access add %s --write '/**' --out %[1]s.key", name)}.On(t, n)
+			}
+			load := func(value, flags string) int64 {
+				clitest.Step{Line: "load - --overwrite" + flags, Stdin: dumpOf("/a", files, value), Stdout: ".*", Stderr: ".*"}.On(t, n)
+				return currentRev(t, n.DB)
+			}
+			load("good", "")
+			bad := load("bad", "")
+			load("better", " -a ann.key")
+			load("best", " -a ann.key")
+			clitest.Step{Line: "del -r /a -a bob.key", Stderr: ".*"}.On(t, n)
+			losses := fmt.Sprintf(`.*/a/0000 was changed by ann at \S+ \(rev %d\)[^\n]* at rev %d\n[^\n]*/a/0000 was deleted by bob at \S+ \(rev %d\).*`, bad+2, bad+1, bad+3)
+			for _, step := range []clitest.Step{
+				{Line: fmt.Sprint("undo --dry-run ", bad), Status: cli.StatusCondition, Stderr: losses},
+				{Line: fmt.Sprint("undo --dry-run --overwrite ", bad), Stdout: "set .*", Stderr: losses},
+				{Line: fmt.Sprint("revert /a --dry-run --to ", bad), Stdout: "set .*", Stderr: losses},
+			} {
+				step.On(t, n)
+			}
+		})
+	}
+}
