@@ -12,7 +12,7 @@ import (
 )
 
 // TestDocumentHasEveryRoute checks that openapi.json contains exactly the routes
-// that are served, with their parameters.
+// that are public, with their parameters.
 func TestDocumentHasEveryRoute(t *testing.T) {
 	var doc struct {
 		Paths map[string]map[string]struct {
@@ -44,6 +44,9 @@ func TestDocumentHasEveryRoute(t *testing.T) {
 		}
 	}
 	for _, r := range routes {
+		if r.private {
+			continue
+		}
 		name := r.method + " " + r.path
 		if query, ok := documented[name]; !ok || !slices.Equal(query, append([]string{}, r.query...)) {
 			t.Errorf("%s has the parameters %q; the document has %q (documented: %v)", name, r.query, query, ok)

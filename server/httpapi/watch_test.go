@@ -115,12 +115,19 @@ func TestWatch(t *testing.T) {
 		set("/a/y", "3")
 		rewrites = append(rewrites, fmt.Sprintf("%d  %d set/a/y=3", rev, rev))
 	}
-	for _, query := range []string{"glob=/a/**", "glob=/a/**&snapshot"} { // some changes have left the history
-		expect(t, n.watch(query, "Last-Event-ID: 6"), "6 progress 6", " snapshot 28 true-false /a/y=3", "28 snapshot 28 false-true")
+	// Some changes have left the history.
+	expect(t, n.watch("glob=/a/**&snapshot", "Last-Event-ID: 6"), "6 progress 6", " snapshot 28 true-false /a/y=3", "28 snapshot 28 false-true")
+	for query, head := range map[string]string{"glob=/a/**": "Last-Event-ID: 6", "glob=/a/**&from=7&limit=1": ""} {
+		next := n.watch(query, head)
+		expect(t, next, "6 progress 6")
+		if e := next(); e.name != "problem" || !strings.Contains(e.data, "TOO_LATE") || !strings.Contains(e.data, "add &snapshot") {
+			t.Errorf("%s after a gap: %+v, want TOO_LATE with the remedy", query, e)
+		}
+		expect(t, next, " end 0")
 	}
 	expect(t, live, rewrites...)
 	// An id from before a restore: its rev is meaningless.
-	expect(t, n.watch("glob=/a/**", "Last-Event-ID: 34-7"), " snapshot 28 true-false /a/y=3", "28 snapshot 28 false-true")
+	expect(t, n.watch("glob=/a/**&snapshot", "Last-Event-ID: 34-7"), " snapshot 28 true-false /a/y=3", "28 snapshot 28 false-true")
 	set("/a/y", "4")
 	expect(t, live, "29  29 set/a/y=4")
 }
@@ -163,9 +170,13 @@ func TestWatchOtherStore(t *testing.T) {
 	n.request("PUT", "/v1/files/new", "", "2")
 	expect(t, n.watch("glob=/new", ""), "6 progress 6")
 	whole := []string{" snapshot 6 true-false /new=2", "6 snapshot 6 false-true"}
+	for _, id := range []string{"5." + old.store, "7"} { // this store has not reached rev 7
+		expect(t, n.watch("glob=/new&snapshot", "Last-Event-ID: "+id), whole...)
+		if r := n.send("GET", "/v1/watch?glob=/new&store", "Last-Event-ID: "+id, "-"); r.StatusCode != http.StatusGone {
+			t.Errorf("without a snapshot, after the id %s: %s", id, r.Status)
+		}
+	}
 	for _, query := range []string{"glob=/new", "glob=/new&snapshot", "glob=/new&from=2"} {
-		expect(t, n.watch(query, "Last-Event-ID: 5."+old.store), whole...)
-		expect(t, n.watch(query, "Last-Event-ID: 7"), whole...) // a rev that this store has not reached
 		expect(t, n.watch(query, "Last-Event-ID: 5."+n.store), "5 progress 5", "6  6 set/new=2")
 		expect(t, n.watch(query, "Last-Event-ID: 5"), "5 progress 5", "6  6 set/new=2")
 	}

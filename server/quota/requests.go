@@ -55,7 +55,7 @@ func (h *Hold) Resize(n int) *doozerpb.Error {
 	if h.share == nil {
 		return nil
 	}
-	growth := min(max(0, n-SmallRequest), h.share.requestLimit()/2) - h.bytes
+	growth := min(max(0, n-SmallRequest), h.Max()) - h.bytes
 	if growth == 0 {
 		return nil
 	}
@@ -72,6 +72,9 @@ func (h *Hold) Resize(n int) *doozerpb.Error {
 	h.share.of.heap.held.Add(int64(growth))
 	return nil
 }
+
+// Max returns the most bytes with which h counts. It must not be the zero Hold.
+func (h *Hold) Max() int { return h.share.requestLimit() / 2 }
 
 // Release returns all bytes of h.
 func (h *Hold) Release() { h.Resize(0) }

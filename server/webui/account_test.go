@@ -84,7 +84,6 @@ func (w *world) account() {
 
 // navigation checks that the top bar offers a view once the store has something for it.
 func (w *world) navigation() {
-	w = newWorld(w.browser, doozertest.Start(w.t, doozertest.Options{}))
 	offers := func(views string) {
 		w.t.Helper()
 		w.until(fmt.Sprintf("[...document.querySelectorAll('.views a')].filter(a => a.checkVisibility()).map(a => a.text).join(' ') === %s",

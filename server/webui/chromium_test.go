@@ -27,6 +27,7 @@ const patience = 60 * time.Second
 type browser struct {
 	t       *testing.T
 	out     io.Writer
+	tab     string // the id of the tab that attach has opened last
 	session string
 	clicks  int // calls of click
 
@@ -81,14 +82,20 @@ func openBrowser(t *testing.T, flags ...string) *browser {
 		if t.Failed() {
 			t.Logf("Chromium: %.4000s", stderr.String())
 		}
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		for _, s := range b.problems {
-			t.Errorf("the page: %s", s)
-		}
+		b.reportProblems()
 	})
 	b.attach()
 	return b
+}
+
+// reportProblems fails the test for each error in the page since the last call.
+func (b *browser) reportProblems() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, s := range b.problems {
+		b.t.Errorf("the page: %s", s)
+	}
+	b.problems = nil
 }
 
 func pipe(t *testing.T) (r, w *os.File) {
@@ -100,11 +107,14 @@ func pipe(t *testing.T) (r, w *os.File) {
 	return r, w
 }
 
+// attach continues in a new tab.
 func (b *browser) attach() {
 	b.t.Helper()
+	b.session = ""
 	var target struct{ TargetID string }
 	b.must("Target.createTarget", object{"url": "about:blank"}, &target)
-	b.control(target.TargetID)
+	b.tab = target.TargetID
+	b.control(b.tab)
 }
 
 // control sends further commands to the tab with the given id.
@@ -211,12 +221,19 @@ func (b *browser) must(method string, params object, result any) {
 	}
 }
 
-// run runs f as a subtest.
+// run runs f as a subtest. It then replaces the tab, so that no dialog, draft or token reaches
+// the next one.
 func (b *browser) run(name string, f func()) {
 	outer := b.t
 	defer func() { b.t = outer }()
 	outer.Run(name, func(t *testing.T) {
 		b.t = t
+		defer func() {
+			used := b.tab
+			b.attach()
+			b.must("Target.closeTarget", object{"targetId": used}, nil)
+			b.reportProblems()
+		}()
 		f()
 	})
 }
@@ -254,12 +271,12 @@ func (b *browser) do(script string) {
 	}
 }
 
-// until waits until the expression is true. The page may reload in the meantime.
+// until waits until the expression is true. It may throw, and the page may reload in the meantime.
 func (b *browser) until(expression string) {
 	b.t.Helper()
 	poll.Retry(b.t, expression, func() error {
 		var ok bool
-		err := b.eval(fmt.Sprintf("new Promise(r => requestAnimationFrame(() => r(Boolean(%s))))", expression), &ok)
+		err := b.eval(fmt.Sprintf("new Promise(requestAnimationFrame).then(() => Boolean(%s))", expression), &ok)
 		if ok {
 			return nil
 		}

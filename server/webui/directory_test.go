@@ -142,7 +142,6 @@ func (w *world) deleteDirectory() {
 	w.reopen("token=ann")
 	w.deleteTest()
 	w.expectFile("/test/hidden", "stays")
-	w.do("sessionStorage.clear()") // a later node may get the same port
 }
 
 // restoreOtherKind restores a file whose path is now a directory, and then that directory.

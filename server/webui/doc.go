@@ -13,6 +13,7 @@
 //
 //   - Data: api.js is the client. feed.js has the only watch. collection.js, tree.js
 //     and journal.js keep files, directories and transactions up to date with it.
+//     Views poll for files that it doesn't cover.
 //   - State: place.js keeps the view, the path and the rev in the address.
 //   - Views: overview.js, changes.js, change.js, pane.js, nodes.js, locks.js,
 //     services.js, redis.js and rings.js. entries.js lists a directory in the pane.
@@ -22,10 +23,10 @@
 //     rights.js decides which buttons the user gets.
 //   - Names: etcd.js decodes the keys and callers of the etcd port, paths.js shows
 //     paths and keys, and nearkey.js finds the key that a path has missed.
-//   - Writes: editor.js saves, restore.js plans an undo, preview.js shows the plan, and
+//   - Writes: editor.js saves, restore.js gets the plan of an undo, preview.js shows it, and
 //     undo.js confirms it. gaps.js names the files that don't go back far enough.
 //     directory.js deletes and exports a directory. Every write has a condition on the
-//     files that it changes.
+//     files that it changes. drafts.js keeps unsaved text, and merge.js merges it.
 //
 // A view builds its whole content for each update. The function patch of dom.js then
 // changes only the nodes that differ, so readers keep their selection and focus.
@@ -39,8 +40,11 @@
 // # Tests
 //
 // The tests run nodes and control the page in headless Chromium, using the DevTools
-// protocol over a pipe (chromium_test.go). If DOOZER_SCREENSHOTS is set to a
-// directory, they write screenshots there: dark, light and in phone width.
+// protocol over a pipe (chromium_test.go). Each part of a test can run alone:
+//
+//	DOOZER_TEST_TIER=2 go test ./server/webui -run TestTeamwork/slowSave
+//
+// If DOOZER_SCREENSHOTS names a directory, they write screenshots there: dark, light and in phone width.
 // In the long tier, login_test.go puts nginx and oauth2-proxy in front of the nodes.
 //
 // # Types

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/tree"
 )
 
 // load sets the files f0000, f0001 and so on in dir.
@@ -46,7 +47,7 @@ func (m *team) undoOverHotfix() {
 
 // restoreOverNewFile restores a directory in which the only new file comes last by name.
 func (m *team) restoreOverNewFile() {
-	const files = 300 // enough to be read by lists
+	const files = 300
 	good := m.load("/restored", files, "1")
 	m.write("bob", "", object{"set": "/restored/new", "value": "only here"})
 	m.load("/restored", files, "2")
@@ -55,12 +56,12 @@ func (m *team) restoreOverNewFile() {
 	m.click("button", "Restore this directory")
 	m.shows("dialog .step:nth-child(1)", "/restored/new will be deleted", "bob")
 	m.shows("dialog .step:nth-child(2)", "/restored/f0255 will be overwritten", "bob")
-	m.shows("dialog .note", "bob (2 files), admin (299 files)")
+	m.shows("dialog .note", "bob (2 files), admin (300 files)")
 	m.until("document.activeElement.matches('dialog button.quiet')")
-	m.click("dialog .step button", "Show what is lost")
+	m.click("dialog .step:nth-child(1) button", "Show what is lost")
 	m.shows("dialog .diff .less", "only here")
 	m.screenshots("restore")
-	m.click("dialog button.danger", "Restore, delete 1 newer file, and overwrite 300 later changes")
+	m.click("dialog button.danger", "Restore, delete 1 newer file, and overwrite 301 later changes")
 	m.shows(".toast", "/restored is restored")
 	m.expectMissing("/restored/new")
 	m.expectFile("/restored/f0255", "1")
@@ -72,12 +73,13 @@ func (m *team) bringBackOneCommand() {
 	const files, batch = 300, 128
 	m.load("/gone", files, "v")
 	m.txn("", client.DelOp("/gone/f0000"))
+	var done tree.Revs
 	for from := 1; from < files; from += batch {
 		var ops []client.Op
 		for i := from; i < min(from+batch, files); i++ {
 			ops = append(ops, client.DelOp(fmt.Sprintf("/gone/f%04d", i)))
 		}
-		m.txn("", ops...)
+		done = append(done, m.txn(tree.Operation{Name: "del"}.Reason(done, from+batch >= files), ops...))
 	}
 	m.goTo("/gone/")
 	m.click(".pane button", "Bring it back")

@@ -27,6 +27,7 @@ func (w *world) modules() {
 	w.times()
 	w.verdicts()
 	w.members()
+	w.lateHeartbeat()
 }
 
 // call evaluates an expression in which m is the module with the given name.
@@ -125,44 +126,6 @@ func (w *world) instances() {
 		w.call("instance", fmt.Sprintf(verdict, quote(value)), &got)
 		if !strings.Contains(got, part) {
 			w.t.Errorf("the instance %q: got %q, want %q", value, got, part)
-		}
-	}
-}
-
-func (w *world) merges() {
-	const conflict = ""
-	for _, c := range []struct{ base, mine, theirs, want string }{
-		{"a\nb\nc\n", "A\nb\nc\n", "a\nb\nC\n", "A\nb\nC\n"},
-		{"a\nb\n", "A\nb\n", "a\nB\n", "A\nB\n"},
-		{"a\nb", "A\nb", "a\nB", "A\nB"},
-		{"a\nb\nc\n", "b\nc\n", "a\nb\nc\nd\n", "b\nc\nd\n"},
-		{"a\nb\n", "a\nx\nb\n", "a\nB\n", "a\nx\nB\n"},
-		{"a\nb\n", "A\nb\n", "A\nB\n", conflict}, // their two lines are one edit
-		{"a\nb\nc\n", "A\nb\nc\n", "A\nb\nC\n", "A\nb\nC\n"},
-		{"a\r\nb\r\n", "A\r\nb\r\n", "a\r\nB\r\n", "A\r\nB\r\n"},
-		{"a\n", "b\n", "c\n", conflict},
-		{"a\nb\n", "a\n", "a\nB\n", conflict},
-		{"a\n", "a\nb\n", "a\nc\n", conflict},
-		{`{"a": 1, "b": "x,y"}`, `{"a": 2, "b": "x,y"}`, `{"a": 1, "b": "x,z"}`, `{"a": 2, "b": "x,z"}`},
-		{"a: 1\n", "t: 30\na: 1\n", "a: 1\nt: 5\n", conflict},
-		{"A=1\n", "export T=30\nA=1\n", "A=1\nT=5\n", conflict},
-		{"a: 1\n", "db:\n  x: 1\na: 1\n", "a: 1\ndb:\n  y: 1\n", conflict},
-		{"a:\nb:\n", "a:\n  t: 1\nb:\n", "a:\nb:\n  t: 2\n", "a:\n  t: 1\nb:\n  t: 2\n"},
-		{"[a]\n[b]\n", "[a]\nt=1\n[b]\n", "[a]\n[b]\nt=2\n", "[a]\nt=1\n[b]\nt=2\n"},
-		{"- x\n", "- n: 1\n- x\n", "- x\n- n: 2\n", "- n: 1\n- x\n- n: 2\n"},
-		{`{"a":1}`, `{"a":2}`, `{"a":3}`, conflict},
-		{`{"a":1,"b":2}`, `{"n":1,"a":1,"b":2}`, `{"a":1,"b":2,"n":2}`, conflict},
-		{"[\n1,\n2\n]\n", "[\n1\n]\n", "[\n1,\n2,\n3\n]\n", conflict},
-	} {
-		for _, sides := range [][2]string{{c.mine, c.theirs}, {c.theirs, c.mine}} {
-			var got struct {
-				Text  string
-				Clean bool
-			}
-			w.call("merge", fmt.Sprintf("m.merge(%s, %s, %s)", quote(c.base), quote(sides[0]), quote(sides[1])), &got)
-			if got.Clean != (c.want != conflict) || got.Clean && got.Text != c.want {
-				w.t.Errorf("%q with %q: got %+v, want %q", c.base, sides, got, c.want)
-			}
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/access"
@@ -57,11 +58,12 @@ func (w *world) root() (dir string) {
 	return dir
 }
 
-// TestPage uses the page as people do, in a single browser.
+// TestPage uses the page as people do. The parts share a browser, but each has its own tab and
+// its own node. So each can run alone, as with -run TestPage/edit.
 func TestPage(t *testing.T) {
 	need.NoRace(t, "the browser is another process")
 	t.Parallel()
-	w := newWorld(openBrowser(t), doozertest.Start(t, doozertest.Options{}))
+	b := openBrowser(t)
 	for _, part := range []struct {
 		name string
 		run  func(*world)
@@ -104,17 +106,17 @@ func TestPage(t *testing.T) {
 		{"failedChecks", (*world).failedChecks},
 		{"many", (*world).many},
 		{"modules", (*world).modules},
+		{"mergeLikeGit", (*world).mergeLikeGit},
 		{"chatter", (*world).chatter},
 		{"contrast", (*world).contrast},
 		{"etcdKeys", (*world).etcdKeys},
 		{"token", (*world).token},
 		{"account", (*world).account},
-		{"teamwork", (*world).teamwork},
 		{"undoLikeTheVerb", (*world).undoLikeTheVerb},
 		{"undoBehindBusyDirectory", (*world).undoBehindBusyDirectory},
 		{"restoreBesideBusyFile", (*world).restoreBesideBusyFile},
 	} {
-		w.run(part.name, func() { part.run(w) })
+		b.run(part.name, func() { part.run(newWorld(b, doozertest.Start(b.t, doozertest.Options{}))) })
 	}
 }
 
@@ -156,6 +158,7 @@ func (w *world) chatter() {
 }
 
 func (w *world) edit() {
+	w.set("/app/web/config", "limit=20\n")
 	w.open(w.url + "#/app/web/config")
 	w.shows(".pane", "limit=20", "Edit")
 	w.press("e")
@@ -188,7 +191,6 @@ func (w *world) edit() {
 
 // brokenJSON checks that Save warns of a syntax error, in a new file and in an existing one.
 func (w *world) brokenJSON() {
-	w = newWorld(w.browser, doozertest.Start(w.t, doozertest.Options{}))
 	for _, text := range []string{`{"a": 1,}`, `{"a": 2,}`} {
 		w.reopen("/broken?tab=edit")
 		w.replaceText(text)
@@ -203,6 +205,7 @@ func (w *world) brokenJSON() {
 // refused edits a file that another writer has changed in the meantime. The page
 // must show the other change before it overwrites that change.
 func (w *world) refused() {
+	w.set("/app/web/config", "limit=30\n")
 	w.open(w.url + "#/app/web/config?tab=edit")
 	w.until("document.activeElement.matches('textarea')")
 	w.do("document.activeElement.select()")
@@ -232,6 +235,10 @@ func (w *world) refused() {
 }
 
 func (w *world) history() {
+	w.set("/app/web/config", "limit=20\n")
+	w.set("/app/web/config", "limit=30\n", client.Message("more room"))
+	w.set("/app/web/config", "theirs\n")
+	w.set("/app/web/config", "mine\n")
 	w.open(w.url + "#/app/web/config?tab=history")
 	w.shows(".revs", "more room")
 	w.shows(".diff .less", "theirs")
@@ -427,6 +434,15 @@ func (w *world) locks() {
 		w.t.Error(err)
 	}
 	w.lacks(".card", "Release") // the holder is alive
+
+	// 'doozer exec' says with a note why a change has stopped.
+	turn, err := line.Enter(ctx, s, line.Spec{Name: "db/exec.app.env", Mode: "mutex", Why: "changes of PORT"})
+	w.check(err)
+	w.shows(`.card[data-key="db/exec.app.env"] li.held`, "changes of PORT")
+	w.check(turn.SetNote(ctx, "stopped here: <app> has failed"))
+	w.shows(`.card[data-key="db/exec.app.env"] li.held`, "stopped here: <app> has failed")
+	w.check(turn.SetNote(ctx, ""))
+	w.shows(`.card[data-key="db/exec.app.env"] li.held`, "changes of PORT")
 }
 
 // keptLock releases a lock that never expires, and whose waiter therefore needs a person.
@@ -515,6 +531,7 @@ func (w *world) many() {
 	if err := g.Wait(); err != nil {
 		w.t.Fatal(err)
 	}
+	w.set("/then", "")
 	w.open(w.url)
 	w.click(".tree .row", "many")
 	w.shows(".tree .row", "f000000")

@@ -6,8 +6,7 @@ import (
 	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
-// shapesModule returns shapes.js, which gives the page the shapes of live state, and the
-// files that it needs.
+// shapesModule returns shapes.js, which gives the page the shapes of live state.
 func shapesModule() []byte {
 	text := []byte("export const shapes = [\n")
 	for _, s := range livestate.Shapes() {
@@ -16,10 +15,6 @@ func shapesModule() []byte {
 			text = fmt.Appendf(text, ", value: RegExp(%q)", s.Value)
 		}
 		text = append(text, " },\n"...)
-	}
-	text = append(text, "]\nexport const needs = [\n"...)
-	for _, n := range livestate.Needs() {
-		text = fmt.Appendf(text, "  { path: RegExp(%q), by: %q },\n", n.Path, n.By)
 	}
 	return append(text, "]\n"...)
 }

@@ -89,6 +89,7 @@ func (m *team) begin() {
 	m.clicks = 0
 	m.began = time.Now()
 	m.open(m.url + "#token=ann")
+	m.shows(".account", "ann")
 }
 
 func (m *team) brokenSetting() {
@@ -131,21 +132,22 @@ func (m *team) deletedDirectory() {
 
 func (m *team) fasterWriter() {
 	mine := strings.Replace(config, "workers: 12", "workers: 20", 1)
-	longer := func(text string) string { return strings.Replace(text, "timeout: 30s", "timeout: 45s", 1) }
+	moved := func(text string) string { return strings.Replace(text, "db1", "db2", 1) }
 	m.begin()
 	m.click(".change a", "/app/web/config.yaml")
 	m.click(".pane button", "Edit")
 	m.replaceText(mine)
 	m.shows(".code .key", "workers")
-	m.write("bob", "slow checkout", object{"set": "/app/web/config.yaml", "value": longer(config)})
+	m.write("bob", "new database", object{"set": "/app/web/config.yaml", "value": moved(config)})
 	m.shows(".editor", "bob has just changed this file")
 	m.until("document.activeElement.matches('textarea')")
 	m.save()
-	m.shows(".conflict", "Nothing was saved: bob changed this file first", "timeout 30s → 45s", "workers 12 → 20")
+	m.shows(".conflict", "Nothing was saved: bob changed this file first")
+	m.expectTexts(".merged .more", "  host: db2.internal,workers: 20")
 	m.screenshots("merge")
 	m.click("button", "Save both changes")
 	m.shows(".toast", "is saved")
-	m.expectFile("/app/web/config.yaml", longer(mine))
+	m.expectFile("/app/web/config.yaml", moved(mine))
 }
 
 // abandonedLock cuts a holder off from the cluster, as if its machine had died.

@@ -3,16 +3,19 @@ package webui_test
 import (
 	"fmt"
 	"net/http"
+	"testing"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// teamwork runs the tests that need several people. They share a secured node and, as far as
-// they can, Ann's page.
-func (w *world) teamwork() {
-	m := newTeam(w.browser, doozertest.Options{Keys: true})
-	m.useToken("ann", "/")
+// TestTeamwork is like TestPage for several people. Each part gets a secured node, and Ann's token.
+func TestTeamwork(t *testing.T) {
+	need.NoRace(t, "the browser is another process")
+	t.Parallel()
+	b := openBrowser(t)
+	m := new(team)
 	for _, part := range []struct {
 		name string
 		run  func()
@@ -27,6 +30,21 @@ func (w *world) teamwork() {
 		{"futureRev", m.futureRev},
 		{"newFileAtDirectory", m.newFileAtDirectory},
 		{"secondConflict", m.secondConflict},
+		{"touchingEdits", m.touchingEdits},
+		{"longLines", m.longLines},
+		{"keptMarkers", m.keptMarkers},
+		{"failedSave", m.failedSave},
+		{"newToken", m.newToken},
+		{"singleKeys", m.singleKeys},
+		{"lostAnswers", m.lostAnswers},
+		{"repeatedWrite", m.repeatedWrite},
+		{"unwatchedSessions", m.unwatchedSessions},
+		{"unwatchedLocks", m.unwatchedLocks},
+		{"stalledWatch", m.stalledWatch},
+		{"changedRule", m.changedRule},
+		{"loginWithoutMajority", m.loginWithoutMajority},
+		{"twoDirectories", m.twoDirectories},
+		{"serviceSecrets", m.serviceSecrets},
 		{"doubleClick", m.doubleClick},
 		{"selectionEndsOutside", m.selectionEndsOutside},
 		{"slowSave", m.slowSave},
@@ -38,9 +56,12 @@ func (w *world) teamwork() {
 		{"readOnly", m.readOnly},
 		{"partlyWritable", m.partlyWritable},
 	} {
-		m.run(part.name, part.run)
+		b.run(part.name, func() {
+			*m = *newTeam(b, doozertest.Options{Keys: true})
+			m.useToken("ann", "/")
+			part.run()
+		})
 	}
-	m.do("sessionStorage.clear()") // a later node may get the same port
 }
 
 // useToken makes the next page that is opened start with a token and a directory.
@@ -131,6 +152,9 @@ func (m *team) fileNamedLikeView() {
 	m.shows(".commands", "Overview")
 	m.press("Enter")
 	m.shows(".pane h1", "/z/status")
+	m.find("stat")
+	m.press("Enter")
+	m.shows(".pane h1", "/a/status.old")
 }
 
 func (m *team) futureRev() {
@@ -143,10 +167,15 @@ func (m *team) futureRev() {
 
 func (m *team) newFileAtDirectory() {
 	m.set("/taken/a", "1")
+	m.useRule("most", "write /**\nexcept /hidden/**", "/")
 	m.goTo("/taken?tab=edit")
 	m.shows(".pane button", "Export")
 	m.click("button[title='New file']", "")
-	for path, want := range map[string]string{"/taken/": "/taken is a directory", "/ta*": "can’t contain *", "/ctl/x": "may not write"} {
+	m.until("document.querySelector('dialog form').path.value === '/taken/'")
+	for path, want := range map[string]string{
+		"/taken/": "/taken is a directory", "/ta*": "can’t contain *", "/ctl/x": "may not write",
+		"/a[1]": "it has one of", "/hidden/x": "may not read",
+	} {
 		m.do("document.querySelector('dialog form').path.value = " + quote(path))
 		m.click("dialog button.main", "Next")
 		m.shows("dialog .note", want)
@@ -156,17 +185,18 @@ func (m *team) newFileAtDirectory() {
 
 // secondConflict saves a merge after the file has changed once more.
 func (m *team) secondConflict() {
-	m.set("/twice", "a: 1\nb: 1\nc: 1\npassword: old\n")
+	m.set("/twice", "a: 1\n\nb: 1\n\nc: 1\npassword: old\n")
 	m.goTo("/twice?tab=edit")
-	m.replaceText("a: 2\nb: 1\nc: 1\npassword: old\n")
-	m.txn("", client.SetOp("/twice", []byte("a: 1\nb: 1\nc: 1\npassword: new\n")))
-	m.write("bob", "", object{"set": "/twice", "value": "a: 1\nb: 1\nc: 2\npassword: new\n"})
+	m.replaceText("a: 2\n\nb: 1\n\nc: 1\npassword: old\n")
+	m.txn("", client.SetOp("/twice", []byte("a: 1\n\nb: 1\n\nc: 1\npassword: new\n")))
+	m.write("bob", "", object{"set": "/twice", "value": "a: 1\n\nb: 1\n\nc: 2\npassword: new\n"})
 	m.save()
 	m.shows(".sides > :first-child", "admin and bob changed", "password: new")
-	m.write("bob", "", object{"set": "/twice", "value": "a: 1\nb: 2\nc: 2\npassword: new\n"})
+	m.write("bob", "", object{"set": "/twice", "value": "a: 1\n\nb: 2\n\nc: 2\npassword: new\n"})
 	m.click("button", "Save both changes")
-	m.expectTexts(".sides > div", "You changeda 1 → 2,bob changedb 1 → 2")
+	m.expectTexts(".sides:not(.merged) .more", "a: 2,b: 2")
+	m.expectTexts(".merged .more", "a: 2,b: 2")
 	m.click("button", "Save both changes")
 	m.shows(".toast", "/twice is saved")
-	m.expectFile("/twice", "a: 2\nb: 2\nc: 2\npassword: new\n")
+	m.expectFile("/twice", "a: 2\n\nb: 2\n\nc: 2\npassword: new\n")
 }

@@ -84,20 +84,21 @@ func (m *team) slowSave() {
 
 // slowConflict types while a save is refused, and while a merge is saved.
 func (m *team) slowConflict() {
-	m.set("/slower", "a: 1\nb: 1\n")
+	m.set("/slower", "a: 1\n\nb: 1\n")
 	m.goTo("/slower?tab=edit")
-	m.replaceText("a: 1\nb: 2\n")
-	m.write("bob", "", object{"set": "/slower", "value": "a: 2\nb: 1\n"})
+	m.replaceText("a: 1\n\nb: 2\n")
+	m.write("bob", "", object{"set": "/slower", "value": "a: 2\n\nb: 1\n"})
 	m.typeDuring(m.save, "c: 2\n")
 	m.shows(".editor", "Save again to compare")
 	m.save()
+	m.shows(".conflict", "Nothing was saved")
 	merge := func() { m.click("button", "Save both changes") }
 	m.typeDuring(merge, "d: 2\n")
 	m.shows(".editor", "not saved yet")
 	m.save()
 	merge()
 	m.shows(".pane .value", "d: 2")
-	m.expectFile("/slower", "a: 2\nb: 2\nc: 2\nd: 2\n")
+	m.expectFile("/slower", "a: 2\n\nb: 2\nc: 2\nd: 2\n")
 }
 
 func (m *team) cancelledLogout() {
@@ -120,7 +121,9 @@ func (m *team) pastedToken() {
 	m.goTo("/")
 	m.open(m.url + "#token=“bob”")
 	m.shows("dialog", "curly quote")
-	m.open(m.url + "#token=bob")
-	m.shows(".account", "bob")
-	m.until("!(location.href + document.title).includes('token')")
+	for _, link := range [][2]string{{"#token=", "bob"}, {"#/app?token=", "ann"}, {"?token=", "bob"}} {
+		m.open(m.url + link[0] + link[1])
+		m.shows(".account", link[1])
+		m.until("!(location.href + document.title).includes('token')")
+	}
 }

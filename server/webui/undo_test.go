@@ -39,8 +39,8 @@ func (w *world) expectMissing(path string) {
 	}
 }
 
-// undo opens the address of a change, and undoes it. A later change of another line
-// and the files of programs stay. A later change of the same line needs a warning.
+// undo opens the address of a change, and undoes it. The files of programs stay. A later change
+// needs a warning, even if it is of another line: undo doesn't merge.
 func (w *world) undo() {
 	set := func(path, value string) client.Op { return client.SetOp(path, []byte(value)) }
 	w.txn("", set("/undo/a", "x: 1\ny: 1\n"), set("/undo/b", "1"), set("/undo/gone", "old"))
@@ -52,7 +52,7 @@ func (w *world) undo() {
 	w.shows(".diff .less", "x: 1", "old")
 	w.shows(".diff .more", "x: 2", "new")
 	w.click("button", "Undo this")
-	w.shows("dialog", "That change stays", "/undo/b will be overwritten", "comes back", "will be deleted")
+	w.shows("dialog", "/undo/a will be overwritten", "/undo/b will be overwritten", "comes back", "will be deleted")
 
 	w.until("document.activeElement.matches('dialog button.quiet')") // Enter must not lose a change
 	w.do("document.querySelector('dialog input').focus()")
@@ -64,7 +64,7 @@ func (w *world) undo() {
 	w.expectFile("/undo/new", "new")
 	w.click("dialog button.main", "Undo")
 	w.shows(".toast", "undone")
-	w.expectFile("/undo/a", "x: 1\ny: 3\n")
+	w.expectFile("/undo/a", "x: 1\ny: 1\n")
 	// The reason of the undone change is not copied, because it may have the mark of an apply.
 	if f := w.expectFile("/undo/b", "1"); f.Message != fmt.Sprintf("undo rev %d: too many", rev) {
 		w.t.Errorf("the reason is %q", f.Message)
@@ -93,33 +93,27 @@ func (w *world) neededFiles() {
 	made := w.txn("", client.SetOp("/redis/used/conf", []byte("{}")), client.SetOp("/redis/unused/conf", []byte("{}")))
 	w.txn("", client.SetOp("/redis/used/master", []byte(`{"state":"electing","start_offset":0}`)))
 	w.txn("", client.SetOp("/redis/used/conf", []byte(`{"sync":1}`)))
-	undo := "m.planUndo({ changes: ['used', 'unused'].map(group => ({ path: `/redis/${group}/conf`, rev: %d })) })"
-	for plan, want := range map[string]string{
-		fmt.Sprintf(undo, made):                        "/redis/unused/conf",
-		fmt.Sprintf("m.planDir('/redis', %d)", made-1): "/redis/unused/conf",
-		fmt.Sprintf("m.planDir('/redis', %d)", made):   "/redis/used/conf",
-	} {
-		var got string
-		w.call("restore", plan+".then(steps => steps.map(step => step.path).join())", &got)
-		if got != want {
-			w.t.Errorf("%s changes %q, want only %s", plan, got, want)
-		}
-	}
+	w.expectPlan(fmt.Sprint("undo: ", made), "/redis/unused/conf")
+	w.expectPlan(fmt.Sprint("path: '/redis', to: ", made-1), "/redis/unused/conf")
+	w.expectPlan(fmt.Sprint("path: '/redis', to: ", made), "/redis/used/conf")
 	w.txn("", client.DelOp("/redis/used/conf"), client.DelOp("/redis/used/master"), client.DelOp("/redis/unused/conf"))
 }
 
 // userFiles checks that plans distinguish a user's file from live state by its value.
 func (w *world) userFiles() {
 	rev := w.txn("", client.SetOp("/sequence/format", []byte("INV")), client.SetOp("/sequence/n", []byte("7")))
-	for _, plan := range []string{
-		fmt.Sprintf("m.planDir('/sequence', %d)", rev-1),
-		fmt.Sprintf("m.planUndo({ changes: ['/sequence/format', '/sequence/n'].map(path => ({ path, rev: %d })) })", rev),
-	} {
-		var got string
-		w.call("restore", plan+".then(steps => steps.map(step => step.path).join())", &got)
-		if got != "/sequence/format" {
-			w.t.Errorf("%s changes %q, want only /sequence/format", plan, got)
-		}
+	w.expectPlan(fmt.Sprint("path: '/sequence', to: ", rev-1), "/sequence/format")
+	w.expectPlan(fmt.Sprint("undo: ", rev), "/sequence/format")
+	w.expectPlan(fmt.Sprint("path: '/sequence', undo: ", rev), "/sequence/format")
+}
+
+// expectPlan checks the paths that the page would change. request has the members of a Request.
+func (w *world) expectPlan(request, want string) {
+	w.t.Helper()
+	var got string
+	w.call("restore", "m.planOf({"+request+"}).then(plan => plan.refusal?.text ?? plan.steps.map(step => step.path).join())", &got)
+	if got != want {
+		w.t.Errorf("the plan for %s: %q, want %s", request, got, want)
 	}
 }
 
@@ -128,17 +122,9 @@ func (w *world) leasedKeys() {
 	w.txn("etcd v1 by p", client.SetOp("/etcd/plain=", nil), client.SetOp("/etcd/held=", nil))
 	before := w.txn("etcd v1 l5f by p", client.SetOp("/etcd/gone=", nil))
 	rev := w.txn("etcd by p", client.DelOp("/etcd/plain="), client.DelOp("/etcd/held="), client.DelOp("/etcd/gone="))
-	w.txn("etcd #4e v3 c17 #a0 v1 l5f by p", client.SetOp("/etcd/held=", []byte("x")))
-	for _, plan := range []string{
-		fmt.Sprintf("m.planDir('/etcd', %d)", before),
-		fmt.Sprintf("m.planUndo({ changes: ['plain', 'held', 'gone'].map(key => ({ path: `/etcd/${key}=`, rev: %d, del: true })) })", rev),
-	} {
-		var got string
-		w.call("restore", plan+".then(steps => steps.map(step => step.path).join())", &got)
-		if got != "/etcd/plain=" {
-			w.t.Errorf("%s changes %q", plan, got)
-		}
-	}
+	w.txn("etcd #4e v3 c17 #e1 v1 l5f by p", client.SetOp("/etcd/held=", []byte("x"))) // #e1 is its hash
+	w.expectPlan(fmt.Sprint("path: '/etcd', to: ", before), "/etcd/plain=")
+	w.expectPlan(fmt.Sprint("undo: ", rev), "/etcd/plain=")
 }
 
 // bytes restores values that the editor can't represent.
@@ -157,8 +143,7 @@ func (w *world) bytes() {
 	}
 }
 
-// directory restores a directory as it was at a typed time. That takes more than one
-// transaction.
+// directory restores a directory as it was at a typed time.
 func (w *world) directory() {
 	const files = 130
 	for _, value := range []string{"old", "new"} {

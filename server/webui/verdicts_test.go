@@ -8,7 +8,6 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/doozertest"
 )
 
 // redisGroup is the state of a group with the master a and the replica b.
@@ -49,7 +48,6 @@ func (w *world) redis() {
 
 // redisVerdicts checks that the overview shows each problem of a Redis group.
 func (w *world) redisVerdicts() {
-	w = newWorld(w.browser, doozertest.Start(w.t, doozertest.Options{}))
 	id := w.session().ID()
 	w.set("/redis/mine/conf", "maxmemory 1gb") // not a group
 	w.set("/redis/cache/conf", string(failover.NewConf(2).Encode()))
@@ -91,7 +89,6 @@ func (w *world) redisVerdicts() {
 
 // failedChecks checks that the overview withdraws its verdict while it can't read a change.
 func (w *world) failedChecks() {
-	w = newWorld(w.browser, doozertest.Start(w.t, doozertest.Options{}))
 	var broken atomic.Bool
 	w.open(w.proxy(func(node http.Handler) http.Handler {
 		return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {

@@ -100,6 +100,8 @@ func (w *world) reader() {
 	w.set("/reader/text", text(20))
 	w.open(w.url + "#/reader/text")
 	w.shows(".pane .key", "key150")
+	w.shows(".pane .edit", "Edit")
+	w.shows(".live", "Live")
 	w.do(`window.line = [...document.querySelectorAll('.line')].find(e => e.textContent.startsWith('key150'))
 		line.scrollIntoView({ block: 'center' })
 		document.querySelector('.pane .edit').focus({ preventScroll: true })
@@ -196,6 +198,7 @@ func (w *world) commands() {
 // contrast checks the borders of controls against their surroundings (WCAG 1.4.11),
 // and the selected row in high-contrast mode.
 func (w *world) contrast() {
+	w.set("/app/web/config", "limit=20\n")
 	w.open(w.url + "#/app/web/config?tab=history")
 	w.shows(".pane select", "nothing")
 	for _, colors := range []string{"dark", "light"} {

@@ -4,6 +4,7 @@ import * as api from './api.js'
 import { avatar } from './cards.js'
 import { ask, askToken, field } from './dialogs.js'
 import { h, name, patch } from './dom.js'
+import { reload } from './drafts.js'
 import { feed, on, tell } from './feed.js'
 import { below } from './format.js'
 import { must } from './narrow.js'
@@ -19,7 +20,7 @@ const element = must(document.querySelector('.account'))
 export function startAccount() {
   on('state', () => feed.state !== 'connecting' && feed.state !== 'lost' && identify())
   on('login', () => (feed.expired ? askLogin() : findDialog('login')?.close()))
-  on('status', () => !known && feed.state === 'live' && identify()) // the first request may have failed
+  on('status', () => known?.identity !== '' && !feed.statusError && identify()) // an open cluster has no rules
   onPlace(followLink)
   /** @type {Promise<void> | undefined} */
   let checked
@@ -28,6 +29,7 @@ export function startAccount() {
 
 /** @type {Caller | null} */
 let known = null
+let lastAnswer = ''
 let rejected = false // whether the last request for the identity was refused
 
 // checkFirstRoot moves a new page to a directory that the user may read. It then never
@@ -49,22 +51,26 @@ function followLink() {
   if (dir) showRoot(dir)
 }
 
+// identify reads the user's rights, and acts if they or the state of the watch have changed.
 async function identify() {
   const denied = feed.state === 'denied'
-  rejected = false
-  const caller = await api.whoami().catch((error) => {
-    rejected = error.status === 403
-    return null
-  })
+  const caller = await api.whoami().catch((error) => (error.status === 403 ? null : undefined))
+  const answer = JSON.stringify({ caller, denied })
+  if (answer === lastAnswer || (caller === undefined && !denied)) return
+  lastAnswer = answer
+  rejected = caller === null
   if (caller || denied) patch(element, caller?.identity && button(caller))
   if (caller) {
+    const changed = known && JSON.stringify(known) !== JSON.stringify(caller) // it may hide other files now
     known = caller
     setWritable(caller.writable)
+    if (api.setOwnDirs(caller) || changed) tell('reset')
     tell('rights')
   }
-  if (!denied) return followLink()
-  // The user's rule may have changed.
-  if (caller && needsOtherRoot(caller)) showRoot(api.bestRoot(caller, place.path))
+  if (!denied) {
+    if (caller && feed.state === 'live') findDialog('denied')?.close()
+    followLink()
+  } else if (caller && needsOtherRoot(caller)) showRoot(api.bestRoot(caller, place.path))
   else askAccess()
 }
 
@@ -121,7 +127,7 @@ function askDirectory() {
     action: 'Continue',
     submit: async (data) => {
       await api.setToken('', data.root.trim())
-      location.reload()
+      reload()
     },
   }).classList.add('denied')
 }
@@ -135,7 +141,7 @@ function logOut() {
 /** @param {string} dir */
 function showRoot(dir) {
   api.setRoot(dir)
-  location.reload()
+  reload()
 }
 
 /** @param {Caller} caller */

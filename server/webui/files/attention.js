@@ -8,6 +8,7 @@ import { absence, ownerView, releaseButton } from './locks.js'
 import { margin, membersOf, remedy } from './members.js'
 import { link } from './place.js'
 import { kick, runOf } from './services.js'
+import { masked } from './summary.js'
 import { command } from './view.js'
 
 /** @import { Child } from '../types/elements.js' */
@@ -113,7 +114,7 @@ export const runProblems = (runs) =>
     .map((file) => ({
       key: file.path,
       title: ['The cron job ', name(base(file.path)), ' failed'],
-      text: [prose(runOf(file).error), '. To run it again:'],
+      text: [masked(file.path, runOf(file).error), '. To run it again:'],
       more: command(`doozer once --now ${word(base(file.path))}`),
       action: show('services', 'Show its output'),
     }))

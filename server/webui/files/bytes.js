@@ -30,6 +30,9 @@ export function textOf(bytes) {
 /** @param {Uint8Array} bytes */
 export const base64 = (bytes) => btoa(Array.from(bytes, (b) => String.fromCharCode(b)).join(''))
 
+/** @param {string} coded */
+export const bytesOfBase64 = (coded) => Uint8Array.from(atob(coded), (c) => c.charCodeAt(0))
+
 /** @param {string} text */
 export const bytesOf = (text) => new TextEncoder().encode(text)
 

@@ -2,10 +2,11 @@
 
 import * as api from './api.js'
 import { avatar, headline, undoButton } from './cards.js'
+import { longList } from './dialogs.js'
 import { diffView } from './diffview.js'
 import { fill, h, patch, prose } from './dom.js'
 import { on } from './feed.js'
-import { clock, count, stamp } from './format.js'
+import { clock, stamp } from './format.js'
 import { asFailure } from './narrow.js'
 import { pathName } from './paths.js'
 import { go, link, place } from './place.js'
@@ -15,7 +16,7 @@ import { copyButton, emptyView } from './view.js'
 /** @import { Change, Txn } from '../types/api.js' */
 /** @import { View } from './view.js' */
 
-const mostShown = 200 // files of a transaction
+const mostShown = 200 // files of a transaction, until the user asks for more
 
 // txnAt returns the transaction with a rev, or null if the history does not have it.
 /** @param {number} rev */
@@ -73,10 +74,7 @@ const header = (txn) => [
 ]
 
 /** @param {Txn} txn */
-const differences = ({ changes }) => [
-  changes.slice(0, mostShown).map(difference),
-  changes.length > mostShown && h('p.dim', null, `and ${count(changes.length - mostShown, 'more file')}`),
-]
+const differences = ({ changes }) => longList(changes, difference, mostShown)
 
 /** @param {Change} change */
 function difference(change) {

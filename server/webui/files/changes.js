@@ -3,7 +3,7 @@
 import * as api from './api.js'
 import { card } from './cards.js'
 import { h, paced, patch, soon } from './dom.js'
-import { on } from './feed.js'
+import { on, onPoll } from './feed.js'
 import { who } from './format.js'
 import { Journal, people } from './journal.js'
 import { byPeople, ofPrograms } from './livestate.js'
@@ -47,6 +47,7 @@ export function cardsOf({ txns }, most, redraw) {
 let shown = null // the list that receives changes
 on('change', (change) => shown?.own && shown.journal.apply(change))
 on('reset', () => shown?.own && shown.journal.load())
+onPoll(() => shown && !place.at && !api.isWatched(shown.journal.dir) && shown.journal.load())
 on('status', () => shown?.draw())
 on('rights', () => shown?.draw())
 

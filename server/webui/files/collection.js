@@ -1,11 +1,11 @@
 // Collection holds the files that match a glob, and keeps them up to date while a view
-// shows them.
+// shows them. If the page's watch doesn't cover them, it polls.
 
 import * as api from './api.js'
 import { objectOf } from './bytes.js'
 import { paced } from './dom.js'
-import { feed, on } from './feed.js'
-import { order } from './format.js'
+import { feed, on, onPoll } from './feed.js'
+import { now, order } from './format.js'
 import { matcher } from './glob.js'
 import { asFailure, must } from './narrow.js'
 import { place } from './place.js'
@@ -21,7 +21,7 @@ export class Collection {
    * @param {{ values?: boolean, most?: number, optional?: boolean, keep?: (file: Entry) => boolean }} options
    */
   constructor(glob, { values = true, most = 20000, optional = false, keep = () => true } = {}) {
-    this.glob = api.inScope(glob)[0] // only a ** within a glob makes several
+    this.glob = glob
     this.values = values
     this.most = most
     this.optional = optional
@@ -30,6 +30,7 @@ export class Collection {
     this.error = null
     this.cut = false
     this.ready = false
+    this.listed = { rev: 0, time: 0 } // the last full read has all changes up to then; time is 0 if unknown
     /** @type {Map<string, Entry>} */
     this.files = new Map() // by path
     /** @type {(() => void) | null} */
@@ -39,17 +40,18 @@ export class Collection {
     /** @type {Map<string, Change>} */
     this.pending = new Map() // the last change of each file that is not applied yet
     this.refresh = paced(150, () => this.applyPending())
+    this.verify = paced(500, () => this.changed && !this.loading && !feed.alone && this.load())
     const matches = matcher(glob)
     on('change', (change) => this.changed && !place.at && matches(change.path) && this.note(change))
     on('reset', () => this.changed && this.load())
     on('state', () => this.retry())
-    on('status', () => !place.at && !this.loading && this.retry())
+    onPoll(() => !place.at && !this.loading && this.retry())
   }
 
-  // retry loads the files again if that has failed.
+  // retry loads the files again if that has failed, or if the watch misses their changes.
   retry() {
-    const failed = this.error && this.error.code !== 'DENIED'
-    if (failed && this.changed && feed.state === 'live') this.load()
+    const outdated = this.error ? this.error.code !== 'DENIED' : !api.inScope(this.glob).every(api.isWatched)
+    if (outdated && this.changed && feed.state === 'live') this.load()
   }
 
   /** @param {() => void} changed */
@@ -69,21 +71,21 @@ export class Collection {
     /** @type {Pick<Collection, 'files' | 'error' | 'cut' | 'ready'>} */
     const result = { files: new Map(), error: null, cut: false, ready: true }
     this.pending.clear()
+    const listed = { rev: Infinity, time: feed.alone ? 0 : now() }
+    const query = { at: place.at, values: this.values, limit: Math.min(this.most, this.values ? 1000 : 10000) }
     try {
-      for await (const page of api.list({
-        glob: this.glob,
-        at: place.at,
-        values: this.values,
-        limit: Math.min(this.most, this.values ? 1000 : 10000),
-      })) {
-        for (const file of page.files) result.files.set(file.path, file)
-        result.cut = result.files.size >= this.most && !page.last
-        if (result.cut) break
+      for (const glob of api.inScope(this.glob)) {
+        for await (const page of api.list({ glob, ...query })) {
+          for (const file of page.files) result.files.set(file.path, file)
+          listed.rev = Math.min(listed.rev, page.rev)
+          result.cut ||= result.files.size >= this.most && !page.last
+          if (result.cut) break
+        }
       }
     } catch (error) {
       result.error = asFailure(error)
     }
-    this.finish(loading, () => Object.assign(this, result))
+    this.finish(loading, () => Object.assign(this, result, { listed }))
   }
 
   /** @param {object} loading @param {() => void} update */
@@ -101,9 +103,11 @@ export class Collection {
     // Heartbeats rewrite each session file every few seconds. The view needs only their time and rev.
     if (!change.del && change.path.startsWith('/session/')) {
       if (!known)
-        this.files.set(change.path, change) // so that its locks don't look abandoned until it is read
-      else if (known.bytes?.length === change.len && !this.loading)
-        return void Object.assign(known, { time: change.time, rev: change.rev })
+        this.files.set(change.path, change) // so that its locks need no full read
+      else if (known.bytes?.length === change.len && !this.loading) {
+        if (change.rev > known.rev) Object.assign(known, { time: change.time, rev: change.rev }) // a watch can lag
+        return
+      }
     }
     this.pending.set(change.path, change)
     this.refresh()

@@ -5,20 +5,9 @@ import { diffView } from './diffview.js'
 import { h, name, prose } from './dom.js'
 import { who } from './format.js'
 import { mergeValues } from './merge.js'
-import { summarize, summaryView } from './summary.js'
 
 /** @import { Bytes, StoredFile } from '../types/api.js' */
 /** @import { Child } from '../types/elements.js' */
-
-const rows = 6 // of a summary
-
-// changeView shows a summary, or the lines if that would hide a value. The editor shows them anyway.
-/** @param {Bytes | undefined} base @param {Bytes} bytes */
-function changeView(base, bytes) {
-  const summary = summarize(base, bytes)
-  const complete = typeof summary !== 'string' && summary.length <= rows && !summary.some((row) => row.hidden)
-  return complete ? summaryView(summary, rows) : diffView(base, bytes)
-}
 
 // conflictView compares the value mine with the file theirs, which is null if it was
 // deleted. base is the value that the user started with, and authors have changed it since.
@@ -34,22 +23,16 @@ export function conflictView({ base, mine, theirs, authors }, { save, discard, e
   const button = (spec, label, onclick) => h(spec, { type: 'button', onclick }, label)
   /** @param {Child} title @param {Bytes} bytes @param {string} [message] */
   const side = (title, bytes, message) =>
-    h('div', null, h('h3', null, title), message && prose(message, 'p.message'), changeView(base, bytes))
+    h('div', null, h('h3', null, title), message && prose(message, 'p.message'), diffView(base, bytes))
   return h(
     'div.conflict',
     { tabindex: -1 },
     h('h2', null, 'Nothing was saved: ', theirs ? [author(), ' changed this file first'] : 'this file was deleted'),
-    merged &&
-      h(
-        'p',
-        null,
-        merged.clean
-          ? 'You changed different lines, so you can keep both changes.'
-          : 'The two changes contradict each other, so you have to choose.',
-      ),
+    merged && !merged.clean && h('p', null, 'The two changes touch or contradict each other, so you have to choose.'),
     merged
       ? h('div.sides', null, side([author(), ' changed'], theirs.bytes, theirs.reason), side('You changed', mine))
       : theirs && [h('p', null, 'From their version to yours:'), diffView(theirs.bytes, mine)],
+    merged?.clean && h('div.sides.merged', null, side('With both changes', bytesOf(merged.text))),
     h(
       'div.choices',
       null,

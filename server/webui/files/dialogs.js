@@ -1,14 +1,16 @@
 // The dialogs. Each is created when it opens, and removed when it closes.
 
 import * as api from './api.js'
-import { closest, h } from './dom.js'
-import { fileOfKey, keyOf } from './etcd.js'
+import { closest, h, query } from './dom.js'
+import { reload } from './drafts.js'
+import { fileOfKey, keyOf, prefixOf } from './etcd.js'
 import { feed, on } from './feed.js'
-import { count, number, pathOfText } from './format.js'
+import { count, join, number, parent, pathOfText } from './format.js'
 import { isGlob } from './glob.js'
 import { asFailure, must } from './narrow.js'
 import { go, place, titles } from './place.js'
 import { mayWrite } from './rights.js'
+import { toast } from './toast.js'
 
 /** @import { Child, Props } from '../types/elements.js' */
 
@@ -27,44 +29,57 @@ addEventListener(
   { capture: true },
 )
 
+// Escape can't close a busy dialog, and a key that is held down doesn't answer the question that it opens.
+addEventListener('keydown', (e) => {
+  const held = e.key === 'Enter' && e.repeat && closest(e, 'dialog')
+  if (held || (e.key === 'Escape' && query('dialog[aria-busy=true]'))) e.preventDefault()
+})
+
 // ask shows a form. It closes when submit succeeds. Otherwise it stays open and shows the error.
 // A click beside it doesn't close it, because that would lose what the user has typed.
+// While submit runs, it is too late to cancel, so the dialog is busy and can't be closed.
 /**
  * @param {{ title: Child, body: Child, action?: string | false, kind?: string,
  *   submit?: (data: Fields) => unknown }} question
  */
 export function ask({ title, body, action, kind = '', submit }) {
   const wrong = h('p.note.bad', { role: 'alert', hidden: true })
+  const cancel = h('button.quiet', { type: 'button', onclick: () => dialog.close() }, action ? 'Cancel' : 'Close')
   const form = h(
     'form',
     { method: 'dialog', onsubmit: send },
     h('h2', { id: 'question' }, title),
     body,
     wrong,
-    h(
-      'div.buttons',
-      null,
-      h('button.quiet', { type: 'button', onclick: () => dialog.close() }, action ? 'Cancel' : 'Close'),
-      action && h(`button.main${kind}`, null, action),
-    ),
+    h('div.buttons', null, cancel, action && h(`button.main${kind}`, null, action)),
   )
   /** @type {HTMLDialogElement} */
   const dialog = h('dialog', { 'aria-labelledby': 'question', onclose: () => dialog.remove() }, form)
-  let sending = false
+  /** @param {boolean} busy */
+  function setBusy(busy) {
+    dialog.ariaBusy = String(busy)
+    cancel.disabled = busy
+  }
   /** @param {Event} e */
   async function send(e) {
     e.preventDefault()
-    if (sending) return
-    sending = true
+    if (cancel.disabled) return
+    setBusy(true)
     try {
       const fields = [...new FormData(form)].map(([name, value]) => [name, String(value)])
       await submit?.(Object.fromEntries(fields))
       dialog.close()
-    } catch (error) {
-      wrong.textContent = asFailure(error).message
+    } catch (thrown) {
+      const { message, code } = asFailure(thrown)
+      if (!dialog.open) toast(message, undefined, true) // a phone's back button closes any dialog
+      if (code === 'UNKNOWN_OUTCOME') {
+        cancel.textContent = 'Close'
+        mainButton(dialog).disabled = true // a second attempt would blame others for the first
+      }
+      wrong.textContent = message
       wrong.hidden = false
     }
-    sending = false
+    setBusy(false)
   }
   document.body.append(dialog)
   dialog.showModal()
@@ -77,7 +92,7 @@ export const mainButton = (dialog) => must(dialog.querySelector('button.main'))
 
 // longList shows the rows of the first files, and a button for the others.
 /** @template T @param {T[]} files @param {(file: T) => HTMLElement} rowOf @param {number} first */
-export function longList(files, rowOf, first) {
+export function longList(files, rowOf, first, noun = 'file') {
   const more = h('button.small.more-rows', { type: 'button', onclick: () => add(moreRows) })
   const list = h('div.rows', null, more)
   let shown = 0
@@ -87,7 +102,7 @@ export function longList(files, rowOf, first) {
     shown += n
     const rest = files.length - shown
     more.hidden = rest <= 0
-    more.textContent = `Show ${rest > moreRows ? `${number(moreRows)} of ` : ''}${count(rest, 'more file')}`
+    more.textContent = `Show ${rest > moreRows ? `${number(moreRows)} of ` : ''}${count(rest, `more ${noun}`)}`
   }
   add(first)
   return files.length > 0 && list
@@ -105,16 +120,17 @@ export const field = (label, props) =>
 // Another store has other files.
 on('store', () => [...document.querySelectorAll('dialog')].find((dialog) => !dialog.matches('.token'))?.close())
 
-// askPath asks for the path of a new file or, beside an etcd key, for a new key.
+// askPath asks for the path of a new file or, among etcd keys, for a new key. It proposes the
+// selected directory, or that of the selected file.
 export function askPath() {
-  if (keyOf(place.path)) return askKey(keyOf(place.path))
-  const dir =
-    place.path === '/' ? `${api.root().replace(/\/$/, '')}/` : `${place.path.slice(0, place.path.lastIndexOf('/'))}/`
+  const dir = place.path === '/' ? api.root() : query('.pane .export') ? place.path : parent(place.path)
+  const key = keyOf(place.path) || prefixOf(dir)
+  if (key) return askKey(key)
   ask({
     title: 'New file',
     body: [
       h('p.dim', null, 'A directory is created with its first file.'),
-      field('Path', { name: 'path', value: dir, required: true, pattern: '/.+' }),
+      field('Path', { name: 'path', value: join(dir, ''), required: true, pattern: '/.+' }),
     ],
     action: 'Next',
     submit: (data) => editNew(pathOfText(data.path)),
@@ -137,8 +153,12 @@ function askKey(sibling) {
 /** @param {string} path */
 async function editNew(path) {
   if (isGlob(path)) throw new Error('A path can’t contain * or ?.')
-  if (await api.anyFile(api.globBelow(path), 0)) throw new Error(`${path} is a directory. Add the name of a file.`)
   if (!mayWrite(path)) throw new Error(`You may not write ${path}.`)
+  // Only the node knows all rules for names, and the exceptions of the user's rights.
+  await api.read(path, { at: 0 }).catch((error) => {
+    if (error.code === 'ISDIR') throw new Error(`${path} is a directory. Add the name of a file.`)
+    if (error.code !== 'NOENT') throw error
+  })
   go({ path, tab: 'edit', at: 0, find: '' })
 }
 
@@ -166,10 +186,11 @@ export function askToken() {
       // If the rule names no directory, try the root. Its refusal lists the rights of the token.
       const dir = data.root.trim() || (api.bestRoot(await api.whoami(token), place.path) ?? '/')
       await api.setToken(token, dir)
-      location.reload()
+      reload()
     },
   })
   dialog.classList.add('token')
+  dialog.classList.toggle('denied', denied)
 }
 
 /** @param {string} title @param {string} text */
@@ -188,6 +209,13 @@ const keys = [
   ['n', 'Back to now'],
   ['1 – 7', Object.values(titles).join(', ')],
 ]
+
+// askUndoLast asks before it takes the offer of the toast, because its key may be a slip.
+export function askUndoLast() {
+  const offer = query('.toast .undo')
+  const body = h('p', null, query('.toast span')?.textContent)
+  if (offer) ask({ title: 'Undo what you just did?', body, action: 'Undo', submit: () => offer.click() })
+}
 
 export function showKeys() {
   if (document.querySelector('dialog')) return

@@ -10,7 +10,8 @@ import { same, textOf } from './bytes.js'
 /** @import { DiffLine } from './diff.js' */
 
 const context = 3
-const most = 2000 // lines
+const most = 2000 // lines, until the user asks for more
+const around = 200 // characters of a changed line before and after its difference
 
 // diffView compares two values. A missing value counts as empty.
 /** @param {Bytes} [before] @param {Bytes} [after] */
@@ -32,7 +33,10 @@ export function diffView(before, after) {
   /** @type {(text: string) => string} */
   const end =
     [a, b].some((text) => text.endsWith('\n')) && a && b ? (text) => text : (text) => text.replace(/(?<=[^\n])$/, '\n')
-  return h('div.diff', { tabindex: 0, role: 'group', 'aria-label': 'Difference' }, folded(diff(end(a), end(b))))
+  // Carriage returns are shown unless all lines have one.
+  const mixed = /(?<!\r)\n/.test(a + b)
+  const [from, to] = [a, b].map((text) => end(mixed ? text.replaceAll('\r\n', '␍\n') : text))
+  return h('div.diff', { tabindex: 0, role: 'group', 'aria-label': 'Difference' }, folded(diff(from, to)))
 }
 
 // readable formats both texts as JSON if one of them is on a single line.
@@ -44,9 +48,9 @@ function readable(a, b) {
   return fits ? trees.map((tree) => (tree ? `${pretty(tree)}\n` : '')) : [a, b]
 }
 
-// folded omits lines that are far from any difference, and the rest of a very long
-// comparison.
-/** @param {DiffLine[]} lines */
+// folded omits lines that are far from any difference. The rest of a very long comparison
+// gets a button.
+/** @param {DiffLine[]} lines @returns {HTMLElement[]} */
 function folded(lines) {
   const near = new Uint8Array(lines.length)
   lines.forEach(({ op }, i) => {
@@ -55,8 +59,11 @@ function folded(lines) {
   const rows = []
   for (let i = 0; i < lines.length;) {
     if (rows.length >= most) {
-      rows.push(h('div.gap', null, `${count(lines.length - i, 'more line')}`))
-      break
+      const onclick = () => gap.replaceWith(...folded(lines.slice(i)))
+      const label = `Show ${count(lines.length - i, 'more line')}`
+      /** @type {HTMLElement} */
+      const gap = h('div.gap', null, h('button.link', { type: 'button', onclick }, label))
+      return [...rows, gap]
     }
     let to = i
     while (to < lines.length && !near[to]) to++
@@ -99,9 +106,9 @@ function row({ op, text }, middle) {
   const parts =
     middle && middle.head + middle.tail > 0
       ? [
-          text.slice(0, middle.head),
+          (middle.head > around ? '…' : '') + text.slice(Math.max(0, middle.head - around), middle.head),
           h('mark', null, text.slice(middle.head, text.length - middle.tail).replace(/\n$/, '')),
-          text.slice(text.length - middle.tail).replace(/\n$/, ''),
+          line.slice(text.length - middle.tail).slice(0, around) + (middle.tail > around + 1 ? '…' : ''),
         ]
       : line
   return h(kinds[op], { 'data-op': op }, parts, !ends && h('span.dim', null, ' (no newline at the end)'))

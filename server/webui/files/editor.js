@@ -7,15 +7,15 @@ import { conflictView } from './conflict.js'
 import { ask, field, mainButton } from './dialogs.js'
 import { diffView } from './diffview.js'
 import { fill, h, name, patch, query } from './dom.js'
-import { on } from './feed.js'
+import { drafts } from './drafts.js'
 import { size, who } from './format.js'
 import { highlight } from './highlight.js'
 import { flawOf } from './json.js'
 import { hasMarkers } from './merge.js'
 import { asFailure } from './narrow.js'
 import { pathName, pathText } from './paths.js'
-import { go, place } from './place.js'
-import { closeToast } from './toast.js'
+import { go, link, place } from './place.js'
+import { closeToast, toast } from './toast.js'
 import { offerUndo } from './undo.js'
 
 /** @import { Bytes, Change, Failure, StoredFile } from '../types/api.js' */
@@ -23,20 +23,6 @@ import { offerUndo } from './undo.js'
 // An attempt writes bytes over the version at rev, whose value is base. text is the editor's
 // content at the start of the save.
 /** @typedef {{ bytes: Bytes, rev: number, base?: Bytes, text: string | null }} Attempt */
-
-// Drafts are kept when the editor closes, so that users can look at another file.
-// A draft is based on the value base at rev. ends is its line ending.
-/** @type {Map<string, { rev: number, base?: Bytes, text: string | null, ends: string, message: string }>} */
-const drafts = new Map() // by path
-
-// A draft is not based on any version in another store. With rev 0, a write is
-// rejected if the file exists, and the editor shows both versions.
-on('store', () => drafts.forEach((draft) => Object.assign(draft, { rev: 0, base: undefined })))
-
-/** @param {string} path */
-export const hasDraft = (path) => drafts.has(path)
-
-addEventListener('beforeunload', (e) => drafts.size && e.preventDefault())
 
 // linesOf returns the text for a text area, and the line endings to restore when it
 // is saved. The text is null if the text area would change other parts of the value.
@@ -166,7 +152,7 @@ export class Editor {
   /** @param {Event} e */
   submit(e) {
     e.preventDefault()
-    if (this.draft.text === null || (this.merging && hasMarkers(this.text.value))) return this.text.focus()
+    if (this.draft.text === null || (this.draft.merging && hasMarkers(this.text.value))) return this.text.focus()
     this.review(this.encode(this.text.value))
   }
 
@@ -219,8 +205,7 @@ export class Editor {
   /** @param {Attempt} attempt */
   async write(attempt) {
     if (this.button.disabled) return
-    this.button.disabled = true
-    this.message.readOnly = true // it has been sent
+    this.setBusy(true)
     try {
       const { rev } = await api.write(this.path, attempt.bytes, { rev: attempt.rev, message: this.message.value })
       this.saved(attempt, rev)
@@ -228,8 +213,14 @@ export class Editor {
     } catch (error) {
       await this.refused(attempt, asFailure(error))
     }
-    this.button.disabled = false
-    this.message.readOnly = false
+    this.setBusy(false)
+  }
+
+  // A write that has been sent can't be cancelled, or get another reason.
+  /** @param {boolean} busy */
+  setBusy(busy) {
+    for (const button of this.element.querySelectorAll('button')) button.disabled = busy
+    this.message.readOnly = busy
   }
 
   // newerDraft returns the draft if the user has typed since the attempt, perhaps in another editor.
@@ -251,18 +242,17 @@ export class Editor {
     fill(this.note, h('p.note.past', null, 'What you have typed since you clicked Save is not saved yet.'))
   }
 
-  // refused shows why nothing was written. If there was no response, the file may
+  // refused shows why a write has failed. If there was no response, the file may
   // have the new value all the same.
   /** @param {Attempt} attempt @param {Failure} error */
   async refused(attempt, error) {
     const { bytes: mine, base, rev, text } = attempt
     const theirs = await api.find(this.path, 0).catch(() => undefined)
     if (theirs && same(theirs.bytes, mine)) return this.saved(attempt, theirs.rev)
-    if (error.code !== 'REV_MISMATCH' || theirs === undefined)
-      return fill(this.note, h('p.note.bad', null, error.message))
+    if (error.code !== 'REV_MISMATCH' || theirs === undefined) return this.warn(error)
     const authors = theirs ? await authorsSince(rev, theirs) : []
-    if (this.newerDraft(attempt))
-      return fill(this.note, h('p.note.bad', null, 'Nothing was saved: the file has changed. Save again to compare.'))
+    if (this.newerDraft(attempt) || !this.element.isConnected)
+      return this.warn({ message: 'The file has changed. Save again to compare.' })
     fill(
       this.note,
       conflictView(
@@ -277,12 +267,20 @@ export class Editor {
     query('.conflict', this.note)?.focus()
   }
 
+  // warn shows why a save has failed. If the user has left the editor, a toast leads back to the draft.
+  /** @param {{ message: string, code?: string }} error */
+  warn({ message, code }) {
+    const text = [code === 'UNKNOWN_OUTCOME' ? '' : 'Nothing was saved. ', message]
+    const back = h('a', { href: link({ path: this.path, tab: 'edit', at: 0 }) }, pathName(this.path))
+    if (this.element.isConnected) fill(this.note, h('p.note.bad', null, text))
+    else toast([back, ': ', text], undefined, true)
+  }
+
   // rebase continues with the given text, as a change of the other writer's version.
   /** @param {StoredFile | null} theirs @param {string} [text] */
   rebase(theirs, text) {
-    Object.assign(this.draft, { rev: theirs?.rev ?? 0, base: theirs?.bytes })
+    Object.assign(this.draft, { rev: theirs?.rev ?? 0, base: theirs?.bytes, merging: true })
     if (text !== undefined) this.text.value = text
-    this.merging = true
     fill(this.note)
     this.keep()
     this.text.focus()

@@ -5,7 +5,7 @@ import * as api from './api.js'
 import { textOf } from './bytes.js'
 import { h, icon, name, paced, patch } from './dom.js'
 import { spoken } from './etcd.js'
-import { clock, count, number, roughlyAgo, size, stamp, who } from './format.js'
+import { clock, count, number, order, roughlyAgo, size, stamp, who } from './format.js'
 import { isGlob, matcher } from './glob.js'
 import { must } from './narrow.js'
 import { baseName, pathName } from './paths.js'
@@ -26,9 +26,8 @@ export class Entries {
    * @param {number} at a past rev, or 0 for the current one
    */
   constructor(path, at) {
-    const globs = api.inScope(path)
-    this.query = isGlob(path) ? { glob: globs.length > 1 ? path : globs[0] } : { dir: path }
-    this.concerns = matcher(this.query.glob ?? api.globBelow(path))
+    this.path = path
+    this.concerns = matcher(isGlob(path) ? path : api.globBelow(path))
     this.at = at
     /** @type {Entry[] | null} */
     this.files = null
@@ -72,11 +71,17 @@ export class Entries {
    * @returns {Promise<{ files: Entry[], more: boolean, error: null }>}
    */
   async read(after) {
+    const { path, at } = this
+    const queries = isGlob(path) ? api.inScope(path).map((glob) => ({ glob })) : [{ dir: path }]
     /** @param {boolean} values */
     const list = async (values) => {
-      const { value } = await api.list({ ...this.query, at: this.at, after, values, limit: perPage }).next()
-      const { files, last } = must(value)
-      return { files, more: !last, error: null }
+      const firsts = queries.map((query) => api.list({ ...query, at, after, values, limit: perPage }).next())
+      const pages = (await Promise.all(firsts)).map(({ value }) => must(value))
+      const byPath = new Map(pages.flatMap((page) => page.files).map((file) => [file.path, file]))
+      const files = [...byPath.values()]
+      if (pages.length > 1) files.sort((a, b) => order(a.path, b.path))
+      const more = files.length > perPage || pages.some((page) => !page.last)
+      return { files: files.slice(0, perPage), more, error: null }
     }
     const page = await list(false)
     const known = new Map(this.files?.map((file) => [file.path, file]))
@@ -113,7 +118,7 @@ export class Entries {
         h(
           'tbody',
           null,
-          files.map((file) => row(file, this.query.glob ? pathName : baseName)),
+          files.map((file) => row(file, isGlob(this.path) ? pathName : baseName)),
         ),
       ),
     )
@@ -167,7 +172,7 @@ function row(file, nameOf) {
 function valueView({ path, dir, len, bytes }) {
   /** @param {string} text */
   const remark = (text) => h('span.dim', null, text)
-  if (dir) return remark(count(len, 'entry', 'entries'))
+  if (dir) return len > 0 && remark(count(len, 'entry', 'entries')) // a rule with an exception gets no count
   if (!len) return remark('empty')
   if (!bytes || len > largest) return remark(size(len))
   const text = textOf(bytes)?.trimEnd()

@@ -114,7 +114,7 @@ const portMessage = /^etcd(?:((?: [#vcl][0-9a-f]+)*)|( lease [0-9a-f]+ was revok
 // Of the port's entries, only the leases remain. If a node wrote the change for a caller, the
 // caller is the author. Anyone can write such a message, so with another author the caller
 // stays in the text.
-/** @param {RawEntry} change */
+/** @param {Pick<RawEntry, 'path' | 'author' | 'message'>} change */
 export function credit({ path, author, message = '' }) {
   const match = /^\/etcd(-state)?\//.test(path) && portMessage.exec(message)
   if (!match) return { author, reason: message }

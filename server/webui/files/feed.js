@@ -9,7 +9,6 @@ import { asFailure } from './narrow.js'
 /** @typedef {{ change: [Change], store: [], reset: [], state: [], status: [], rights: [], login: [] }} Events */
 
 const pauses = [200, 500, 1000, 2000, 5000] // before a retry, in milliseconds
-const glance = 2000 // between two requests for the node's status, in milliseconds
 
 export const feed = {
   rev: 0, // all changes up to this rev were delivered
@@ -37,8 +36,9 @@ const listeners = { change: [], store: [], reset: [], state: [], status: [], rig
 /** @template {keyof Events} K @param {K} kind @param {(...args: Events[K]) => void} fn */
 export const on = (kind, fn) => listeners[kind].push(fn)
 
-// current reports whether the page has all changes up to now, in all directories.
-export const current = () => feed.state === 'live' && !feed.alone && api.root() === '/'
+// onPoll registers fn for the times at which a view reads the files again that the watch doesn't cover.
+/** @param {() => void} fn */
+export const onPoll = (fn) => on('status', () => feed.state === 'live' && fn())
 
 /** @template {keyof Events} K @param {K} kind @param {Events[K]} args */
 export const tell = (kind, ...args) => listeners[kind].forEach((fn) => fn(...args))
@@ -53,8 +53,8 @@ function say(state, why = '') {
 // visible waits until a hidden tab is shown.
 const visible = () => new Promise((done) => document.addEventListener('visibilitychange', done, { once: true }))
 
-// follow watches a glob until the page closes or access is denied. After a broken
-// connection, it resumes after the last event.
+// follow watches a glob until the page closes. After a broken connection, it resumes
+// after the last event. It also retries after a denial, because rules change.
 /** @param {string} glob */
 export async function follow(glob) {
   for (let failed = 0, begun = false; ; failed++) {
@@ -79,8 +79,8 @@ export async function follow(glob) {
       say('connecting')
     } catch (thrown) {
       const error = asFailure(thrown)
-      if (error.code === 'DENIED') return say('denied', error.message)
-      say(failed ? 'lost' : 'connecting', error.message)
+      missed ||= error.code === 'DENIED'
+      say(error.code === 'DENIED' ? 'denied' : failed ? 'lost' : 'connecting', error.message)
     }
     await new Promise((done) => setTimeout(done, pauses[Math.min(failed, pauses.length - 1)]))
   }
@@ -117,7 +117,7 @@ export async function heed() {
     if (old && leader) tell('reset')
     tell('status')
     old = leader ? false : old || alone
-    await new Promise((done) => setTimeout(done, glance))
+    await new Promise((done) => setTimeout(done, api.glance))
   }
 }
 

@@ -3,7 +3,7 @@
 
 import { objectOf } from './bytes.js'
 import { base, count } from './format.js'
-import { hasEnded } from './lines.js'
+import { gone, ownerOf } from './lines.js'
 import { isLive } from './livestate.js'
 import { must } from './narrow.js'
 
@@ -46,7 +46,8 @@ export function groupsOf(files, sessions) {
       /** @type {RedisStat} */
       const stat = objectOf(read(`stat/${id}`))
       const joined = Boolean(read(`node/${id}`))
-      const silent = hasEnded(sessions, node.session ?? stat.session)
+      const { rev } = must(read(`node/${id}`) ?? read(`stat/${id}`))
+      const silent = gone(ownerOf(sessions, node.session ?? stat.session, rev))
       return { id, addr: node.addr, stat, joined, silent, notes: notesOf(stat, silent) }
     })
     /** @type {RedisRegister} */

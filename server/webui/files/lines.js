@@ -2,7 +2,6 @@
 // module reads their files in the same way as client/session/line.
 
 import { objectOf } from './bytes.js'
-import { current } from './feed.js'
 import { base, now, order } from './format.js'
 import { must } from './narrow.js'
 import { place } from './place.js'
@@ -13,23 +12,23 @@ import { place } from './place.js'
 
 /** @typedef {{ state: string, rev?: number, who?: string, host?: string, pid?: number, beat?: string }} Owner */
 /** @typedef {ReturnType<typeof placeOf>} Position */
+/** @typedef {{ term?: number, value?: string }} Published */
 /**
- * @typedef {{ name: string, mode: string, limit: number, leader: { value?: string } | null, places: Position[] }} Queue
+ * @typedef {{ name: string, mode: string, limit: number, leader: Published | null, places: Position[] }} Queue
  */
 /** @typedef {Queue & { holders: Position[], waiting: Position[] }} Line */
 
 const clockError = 2000 // milliseconds by which the page's clock may differ from the leader's
 
 // linesOf returns {name, mode, limit, leader, holders, waiting} for each queue.
-// files and sessions are maps by path.
-/** @param {Map<string, Entry>} files @param {Map<string, Entry>} sessions */
+/** @param {Collection} files @param {Collection} sessions */
 export function linesOf(files, sessions) {
   /** @type {Map<string, Queue>} */
   const lines = new Map()
   /** @param {string} name */
   const of = (name) =>
     lines.get(name) ?? must(lines.set(name, { name, mode: '', limit: 1, leader: null, places: [] }).get(name))
-  for (const [path, file] of files) {
+  for (const [path, file] of files.files) {
     const { name, part } = partOf(path)
     if (part === 'e') of(name).places.push(placeOf(file, sessions))
     else if (part === 'conf') Object.assign(of(name), pick(objectOf(file)))
@@ -60,14 +59,14 @@ function partOf(path) {
   return {}
 }
 
-/** @param {Entry} file @param {Map<string, Entry>} sessions */
+/** @param {Entry} file @param {Collection} sessions */
 function placeOf(file, sessions) {
   const name = base(file.path)
   const shared = name.endsWith('-r')
   const id = name.replace(/-r$/, '').replace(/-[^-]*$/, '')
   /** @type {{ why?: string }} */
   const { why } = objectOf(file)
-  const session = sessions.get(`/session/${id}`)
+  const session = sessions.files.get(`/session/${id}`)
   return {
     path: file.path,
     token: file.rev,
@@ -75,7 +74,7 @@ function placeOf(file, sessions) {
     shared,
     why,
     session: `/session/${id}`,
-    owner: ownerOf(session),
+    owner: ownerOf(sessions, id, file.rev),
     // The name of an entry doesn't prove that the session is its own.
     ownsSession: !!session && identityOf(session) === identityOf(file),
   }
@@ -86,23 +85,28 @@ function placeOf(file, sessions) {
 /** @param {Entry} file */
 const identityOf = ({ author }) => (/^node |:\d+$/.test(author) ? '' : author)
 
-// ownerOf describes a session. The session is silent if its last heartbeat is older
-// than its TTL. Without a connection, the page can't know that.
-/** @param {Entry} [file] @returns {Owner} */
-export function ownerOf(file) {
-  if (!file) return { state: 'ended' }
-  if (!file.bytes) return { state: 'alive' } // it has just begun
+// ownerOf describes the session that a file of the given rev names. It has ended if it is missing,
+// and is silent if its last heartbeat is older than its TTL. A watch can lag, so only a full read
+// proves either. If the last one is too old for that, ownerOf asks for another.
+/** @param {Collection} sessions @param {string | undefined} id @param {number} rev @returns {Owner} */
+export function ownerOf(sessions, id, rev) {
+  const { listed, error, cut } = sessions
+  const file = sessions.files.get(`/session/${id}`)
+  if (error || (cut && !file)) return { state: 'unknown' }
+  if (!file && rev <= listed.rev) return { state: 'ended' }
   /** @type {Session} */
   const r = objectOf(file)
-  const kept = !r.ttl_ms
-  const silent = !kept && current() && now() - Date.parse(file.time) > Number(r.ttl_ms) + clockError
+  const expiry = file && r.ttl_ms ? Date.parse(file.time) + Number(r.ttl_ms) + clockError : Infinity
+  const silent = listed.time > expiry
+  if (!place.at && !silent && (!file || now() > expiry)) sessions.verify()
+  if (!file?.bytes) return { state: 'unknown' } // it may just have begun
   return {
     rev: file.rev,
     who: r.who,
     host: r.host,
     pid: r.procs?.[0]?.pid,
     beat: file.time,
-    state: kept ? 'kept' : silent ? 'silent' : 'alive',
+    state: !r.ttl_ms ? 'kept' : silent ? 'silent' : 'alive',
   }
 }
 
@@ -110,17 +114,15 @@ export function ownerOf(file) {
 /** @param {Owner} owner */
 export const gone = (owner) => !place.at && (owner.state === 'ended' || owner.state === 'silent')
 
-// hasEnded is like gone for the id of a session. It is false if the page could not read all sessions.
-/** @param {Collection} sessions @param {string} [id] */
-export const hasEnded = (sessions, id) =>
-  !sessions.error && !sessions.cut && gone(ownerOf(sessions.files.get(`/session/${id}`)))
-
 // settle separates holders from waiters. Holders are the first positions, as long
 // as fewer than limit positions block them. Shared positions don't block each
 // other.
 /** @param {Queue} line @returns {Line} */
 function settle(line) {
   line.places.sort((a, b) => a.token - b.token)
+  // What the holder of a lock publishes is a note, which replaces its reason.
+  const noted = line.mode !== 'election' && line.places.find((p) => p.token === line.leader?.term)
+  if (noted) noted.why = line.leader?.value || noted.why
   /** @param {number} i */
   const ahead = (i) => line.places.slice(0, i).filter((p) => !line.places[i].shared || !p.shared).length
   let holding = line.places.findIndex((_, i) => ahead(i) >= line.limit)

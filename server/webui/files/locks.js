@@ -17,7 +17,7 @@ export function locksView() {
   const files = new Collection('/lock/**')
   const sessions = new Collection('/session/*')
   return view([files, sessions], () => {
-    const lines = linesOf(files.files, sessions.files)
+    const lines = linesOf(files, sessions)
     const waiting = lines.reduce((n, l) => n + l.waiting.length, 0)
     const led = lines.filter((l) => l.mode === 'election').length
     const title = [lines.length > led && count(lines.length - led, 'lock'), led > 0 && count(led, 'election')]
@@ -27,11 +27,7 @@ export function locksView() {
       title ? heading(title, waiting ? count(waiting, 'waiter') : 'No waiters') : heading('Locks and elections'),
       problems(files, sessions),
       lines.length
-        ? h(
-            'div.cards',
-            null,
-            lines.map((line) => card(line, !sessions.error && !sessions.cut)),
-          )
+        ? h('div.cards', null, lines.map(card))
         : !files.error &&
           emptyView(
             'Nothing is locked',
@@ -45,9 +41,8 @@ export function locksView() {
   })
 }
 
-// card shows a queue. known is false if the page could not read all sessions.
-/** @param {Line} line @param {boolean} known */
-function card(line, known) {
+/** @param {Line} line */
+function card(line) {
   const election = line.mode === 'election'
   const mode = line.limit > 1 ? `${line.mode} of ${line.limit}` : line.mode
   return h(
@@ -64,8 +59,8 @@ function card(line, known) {
     h(
       'ol.places',
       null,
-      line.holders.map((p) => row(line, p, known)),
-      line.waiting.map((p) => row(line, p, known)),
+      line.holders.map((p) => row(line, p)),
+      line.waiting.map((p) => row(line, p)),
     ),
   )
 }
@@ -89,10 +84,10 @@ export function absence({ owner }) {
   return owner.state === 'kept' && !place.at ? 'It was acquired with --keep, so it never expires.' : ''
 }
 
-/** @param {Line} line @param {Position} p @param {boolean} known */
-function row(line, p, known) {
+/** @param {Line} line @param {Position} p */
+function row(line, p) {
   const held = line.holders.includes(p)
-  const absent = known && absence(p)
+  const absent = absence(p)
   return h(
     `li${held ? '.held' : ''}`,
     { 'data-key': p.path },

@@ -5,7 +5,7 @@ import { askAccess, startAccount } from './account.js'
 import * as api from './api.js'
 import { changeView } from './change.js'
 import { changesView } from './changes.js'
-import { showKeys } from './dialogs.js'
+import { askUndoLast, showKeys } from './dialogs.js'
 import { closest, fill, h, patch, query } from './dom.js'
 import { feed, follow, heed, on } from './feed.js'
 import { people } from './journal.js'
@@ -22,7 +22,6 @@ import { ringsView } from './rings.js'
 import { servicesView } from './services.js'
 import { Side } from './side.js'
 import { startTime, step } from './time.js'
-import { undoLast } from './toast.js'
 
 /** @import { Place } from './place.js' */
 /** @import { View } from './view.js' */
@@ -88,6 +87,7 @@ const states = {
 
 function shownState() {
   if (feed.expired) return 'expired'
+  if (feed.state === 'live' && feed.statusError) return 'lost' // a watch takes longer to notice
   return feed.alone && feed.state !== 'denied' ? 'alone' : feed.state
 }
 
@@ -120,7 +120,7 @@ function key(e) {
     '[': () => step(-1),
     ']': () => step(1),
     n: () => go({ at: 0 }),
-    u: undoLast,
+    u: askUndoLast,
     e: () => query('.pane .edit')?.click(),
     h: () => file && go({ tab: 'history' }),
     ...Object.fromEntries(Object.keys(titles).map((view, i) => [i + 1, () => go({ view })])),
@@ -137,6 +137,7 @@ must(document.getElementById('help')).addEventListener('click', showKeys)
 document.addEventListener('keydown', key)
 main.before(side.element)
 on('state', showState)
+on('status', showState)
 onPlace(arrive)
 onPlace(moveSide)
 startAccount()

@@ -9,25 +9,36 @@ import { must } from './narrow.js'
 /** @import { DiffLine } from './diff.js' */
 /** @import { JSONNode } from './json.js' */
 
-/** @typedef {{ from: number, to: number, text: string, side: number }} Edit */
+// An edit replaces the parts from..to of the base. side is 0 for mine, and 1 for theirs.
+/** @typedef {{ from: number, to: number, added: string[], side: number }} Edit */
+/** @typedef {{ from: number, to: number, edits: Edit[] }} Group */
 
 // members cuts JSON after each comma and bracket, and between a value and the next one.
 /** @param {string} text @returns {string[]} */
 const members = (text) => text.match(/(?:"(?:[^"\\]|\\.)*"|[^"{}[\],])+|[^]/g) ?? []
 
-// merge returns {text, clean}. If both versions changed the same lines, clean is
-// false, and text has both versions of these lines between markers. JSON on a single
-// line is merged by its members.
+// merge returns {text, clean}. If both versions changed the same lines or neighboring ones, clean
+// is false, and text has both versions of these lines between markers. JSON on a single line is
+// merged by its members.
 /** @param {string} base @param {string} mine @param {string} theirs */
 export function merge(base, mine, theirs) {
   const json = [base, mine, theirs].every(parse)
   const split = json && !base.trim().includes('\n') ? members : lines
   const parts = split(base)
-  const all = [mine, theirs].flatMap((text, side) => editsOf(diff(base, text, split), side))
+  const edits = [mine, theirs].flatMap((text, side) => editsOf(diff(base, text, split), side))
+  const groups = touching(parts, edits)
+  const merged = combine(parts, groups)
+  if (!merged.clean || (json ? soundJSON : soundLines)(merged.text, [mine, theirs])) return merged
+  // Edits in different places contradict each other, for example by adding the same key.
+  return combine(parts, [{ from: groups[0].from, to: must(groups.at(-1)).to, edits }])
+}
+
+/** @param {string[]} parts @param {Group[]} groups */
+function combine(parts, groups) {
   let text = ''
   let clean = true
   let done = 0
-  for (const group of overlapping(all)) {
+  for (const group of groups) {
     const [a, b] = [0, 1].map((side) => group.edits.filter((edit) => edit.side === side))
     const [left, right] = [a, b].map((edits) => apply(parts, group, edits))
     const fits = !a.length || !b.length || left === right
@@ -38,8 +49,7 @@ export function merge(base, mine, theirs) {
       : `${line(text)}<<<<<<< mine\n${line(left)}=======\n${line(right)}>>>>>>> theirs\n`
     done = group.to
   }
-  text += parts.slice(done).join('')
-  return { text, clean: clean && (json ? soundJSON : soundLines)(text, [mine, theirs]) }
+  return { text: text + parts.slice(done).join(''), clean }
 }
 
 // mergeValues is like merge for values. It returns null if one of them is missing or binary.
@@ -85,7 +95,7 @@ function repeatedKeys(text) {
 }
 
 /** @param {string} text */
-export const hasMarkers = (text) => /^<{7} mine$/m.test(text)
+export const hasMarkers = (text) => /^(<{7} mine|>{7} theirs)$/m.test(text)
 
 /** @param {string} text */
 const line = (text) => text.replace(/(?<=[^\n])$/, '\n')
@@ -98,42 +108,56 @@ const duplicates = ({ open, items = [] }) =>
     open === '{' ? items.length - new Set(items.map((item) => item.key)).size : 0,
   )
 
-// editsOf converts a diff to edits. Each replaces the parts from..to of the base.
 /** @param {DiffLine[]} steps @param {number} side */
 function editsOf(steps, side) {
   const edits = []
   let at = 0
+  /** @type {Edit | null} */
   let edit = null
   for (const { op, text } of steps) {
     if (op === ' ') edit = null
-    else if (!edit) edits.push((edit = { from: at, to: at, text: '', side }))
-    if (op === '+') must(edit).text += text
+    else if (!edit) edits.push((edit = { from: at, to: at, added: [], side }))
+    if (op === '+') must(edit).added.push(text)
     else at++
     if (edit) edit.to = at
   }
   return edits
 }
 
-// overlapping groups edits that replace the same parts, or insert at the same place.
-/** @param {Edit[]} edits */
-function overlapping(edits) {
-  /** @type {{ from: number, to: number, edits: Edit[] }[]} */
+// touching groups edits that have no unchanged part between them.
+/** @param {string[]} parts @param {Edit[]} edits */
+function touching(parts, edits) {
+  /** @type {Group[]} */
   const groups = []
-  for (const edit of edits.sort((a, b) => a.from - b.from || a.to - b.to)) {
+  for (const group of edits.map((edit) => extentOf(parts, edit)).sort((a, b) => a.from - b.from)) {
     const last = groups.at(-1)
-    if (last && (edit.from < last.to || edit.to === last.from)) {
-      last.edits.push(edit)
-      last.to = Math.max(last.to, edit.to)
-    } else groups.push({ from: edit.from, to: edit.to, edits: [edit] })
+    if (last && group.from <= last.to) {
+      last.edits.push(...group.edits)
+      last.to = Math.max(last.to, group.to)
+    } else groups.push(group)
   }
   return groups
+}
+
+// extentOf returns all parts that the author of an edit may have meant. If the entries of a list
+// begin with the same line, for example, the diff can't tell which of these lines was deleted.
+/** @param {string[]} parts @param {Edit} edit @returns {Group} */
+function extentOf(parts, edit) {
+  const { from, to, added } = edit
+  if (from < to && added.length) return { from, to, edits: [edit] }
+  const block = added.length ? added : parts.slice(from, to)
+  let up = 0
+  while (parts[from - 1 - up] === block.at(-1 - (up % block.length))) up++
+  let down = 0
+  while (parts[to + down] === block[down % block.length]) down++
+  return { from: from - up, to: to + down, edits: [edit] }
 }
 
 /** @param {string[]} parts @param {{ from: number, to: number }} range @param {Edit[]} edits */
 function apply(parts, { from, to }, edits) {
   let text = ''
-  for (const edit of edits) {
-    text += parts.slice(from, edit.from).join('') + edit.text
+  for (const edit of edits.toSorted((a, b) => a.from - b.from)) {
+    text += parts.slice(from, edit.from).join('') + edit.added.join('')
     from = edit.to
   }
   return text + parts.slice(from, to).join('')

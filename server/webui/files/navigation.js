@@ -3,7 +3,7 @@
 
 import * as api from './api.js'
 import { query } from './dom.js'
-import { feed, on } from './feed.js'
+import { feed, on, onPoll } from './feed.js'
 import { matcher } from './glob.js'
 import { must } from './narrow.js'
 import { onPlace, place } from './place.js'
@@ -33,12 +33,13 @@ function revealWhenUsed(tab, globs) {
   const reveal = (used) => {
     if (used) tab.hidden = false
   }
-  const look = async () => {
-    for (const glob of globs.flatMap(api.inScope)) if (tab.hidden) reveal(await api.anyFile(glob, place.at))
+  const look = async (wanted = globs.flatMap(api.inScope)) => {
+    for (const glob of wanted) if (tab.hidden) reveal(await api.anyFile(glob, place.at))
   }
   on('change', ({ path, del }) => tab.hidden && !del && reveal(matchers.some((matches) => matches(path))))
   on('state', () => feed.state === 'live' && look())
   on('reset', look)
+  onPoll(() => look(globs.flatMap(api.ownGlobs).filter((glob) => !api.isWatched(glob))))
   onPlace((before) => {
     reveal(place.view === tab.dataset.view)
     if (place.at !== before.at) look()

@@ -56,7 +56,7 @@ export function overview() {
 function content(files, redraw) {
   const all = Object.values(files)
   const ready = all.every((c) => c.ready) && (feed.status || feed.statusError)
-  const lines = ready ? linesOf(files.locks.files, files.sessions.files) : []
+  const lines = ready ? linesOf(files.locks, files.sessions) : []
   const problems = place.at
     ? []
     : [
@@ -64,7 +64,7 @@ function content(files, redraw) {
         ready
           ? [
               files.redis.error || files.redis.cut ? [] : redisProblems(groupsOf(files.redis, files.sessions)),
-              files.sessions.error || files.sessions.cut ? [] : lockProblems(lines),
+              lockProblems(lines),
               runProblems(files.runs),
               queueProblems(files.buried),
             ]

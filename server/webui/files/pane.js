@@ -5,10 +5,11 @@ import { Changes } from './changes.js'
 import { showText } from './dialogs.js'
 import { askDeleteDir, exportDir } from './directory.js'
 import { fill, h, icon, name, paced, patch, prose } from './dom.js'
-import { Editor, hasDraft } from './editor.js'
+import { drafts } from './drafts.js'
+import { Editor } from './editor.js'
 import { Entries } from './entries.js'
 import { keyOf } from './etcd.js'
-import { feed, on } from './feed.js'
+import { feed, on, onPoll } from './feed.js'
 import { below, clock, roughlyAgo, size, stamp, who } from './format.js'
 import { gapNote } from './gaps.js'
 import { isGlob } from './glob.js'
@@ -57,10 +58,10 @@ export class Pane {
     on('store', () => {
       this.key = ''
     }) // the next reset also replaces the editor, which keeps only drafts
-    on('reset', () => {
-      if (!this.element.isConnected) return
-      this.part?.load?.()
-      this.show()
+    on('reset', () => this.load())
+    onPoll(() => {
+      const globs = isGlob(place.path) ? api.inScope(place.path) : [place.path]
+      if (!place.at && this.shown && !this.shown.error && !globs.every(api.isWatched)) this.load()
     })
     on('state', () => {
       if (feed.state !== 'live') return
@@ -78,6 +79,12 @@ export class Pane {
       if (this.part instanceof History) this.part.load()
       if (place.tab === 'edit') this.again()
     })
+  }
+
+  load() {
+    if (!this.element.isConnected) return
+    this.part?.load?.()
+    this.show()
   }
 
   /** @param {Place} before */
@@ -265,7 +272,7 @@ function buttons({ path, file, dir, gaps }) {
     h(
       'button.edit',
       { title: 'Edit (e)', onclick: () => go({ tab: 'edit' }) },
-      hasDraft(path) ? 'Continue editing' : 'Edit',
+      drafts.has(path) ? 'Continue editing' : 'Edit',
     ),
     h('button.danger', { onclick: () => askDelete(file) }, 'Delete'),
   ]

@@ -8,6 +8,7 @@
 //	#locks                            another view
 
 import { takeToken } from './api.js'
+import { reload } from './drafts.js'
 import { pathOfText } from './format.js'
 
 /** @typedef {ReturnType<typeof read>} Place */
@@ -99,5 +100,5 @@ export const onPlace = (fn) => listeners.push(fn)
 addEventListener('popstate', () => {
   const newToken = takeToken()
   arrive()
-  if (newToken) location.reload()
+  if (newToken) reload()
 })

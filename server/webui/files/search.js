@@ -23,14 +23,14 @@ function namesOf(path) {
   return key ? [path, `/${key}`, `/etcd/${key}`] : [path]
 }
 
-// globsFor returns globs that together match all files that a search finds, and some more.
-/** @param {string} glob @param {number} at */
-async function globsFor(glob, at) {
-  if (inEtcd(`${api.root()}/`)) return [api.scope()]
-  if (api.root() !== '/') {
-    const dir = api.root().toLowerCase() // the node accepts only its true spelling
-    const rests = globsBelow(dir, glob.toLowerCase()).map((own) => own.slice(dir.length))
-    return rests.flatMap(anyCase).map((rest) => api.root() + rest)
+// globsFor returns globs that together match all files below dir that a search finds, and some more.
+/** @param {string} dir @param {string} glob @param {number} at */
+async function globsFor(dir, glob, at) {
+  if (inEtcd(`${dir}/`)) return [api.globBelow(dir)]
+  if (dir !== '/') {
+    const lower = dir.toLowerCase() // the node accepts only its true spelling
+    const rests = globsBelow(lower, glob.toLowerCase()).map((own) => own.slice(lower.length))
+    return rests.flatMap(anyCase).map((rest) => dir + rest)
   }
   if (!(await api.anyFile('/etcd/**', at))) return anyCase(glob)
   const keys = [...anyCase(keyGlob(glob)).map((part) => `/etcd/${part}`), foldedKeys]
@@ -70,8 +70,8 @@ export class Found {
 
   // read finds the files. It never throws.
   async read() {
-    const globs = await globsFor(this.glob, this.at)
-    const results = await Promise.allSettled(globs.map((glob) => this.readGlob(glob)))
+    const globs = await Promise.all(api.ownDirs().map((dir) => globsFor(dir, this.glob, this.at)))
+    const results = await Promise.allSettled(globs.flat().map((glob) => this.readGlob(glob)))
     this.error = results.find((result) => result.status === 'rejected')?.reason ?? null
     // A path can match several of the globs.
     this.found = [...new Set(this.found.map((row) => row.entry.path))].sort(order).map((path) => rowOf({ path }))
@@ -129,9 +129,11 @@ export class Found {
     return (this.all ??= this.found.concat(this.deleted))
   }
 
-  // named returns the index of the first file whose name is the text of the search, or -1.
+  // named returns the index of the first file whose name is the text of the search, or else begins
+  // with it, or -1.
   named() {
-    return this.found.findIndex((row) => base(spoken(row.entry.path)).toLowerCase() === this.text)
+    const names = this.found.map((row) => base(spoken(row.entry.path)).toLowerCase())
+    return names.includes(this.text) ? names.indexOf(this.text) : names.findIndex((name) => name.startsWith(this.text))
   }
 
   // said returns a summary of the results.
@@ -140,6 +142,6 @@ export class Found {
     const files = this.more ? `More than ${number(most)} files` : count(this.found.length, 'file')
     const deleted = this.deleted.filter((row) => row.extra === 'deleted').length
     const text = deleted ? `${files}, and ${number(deleted)} deleted` : this.found.length ? files : 'No file matches'
-    return people.complete ? text : `${text}. There may be more deleted files.`
+    return people.complete && api.ownDirs().every(api.isWatched) ? text : `${text}. There may be more deleted files.`
   }
 }

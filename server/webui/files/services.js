@@ -2,13 +2,14 @@
 
 import { objectOf, parseObject, textOf } from './bytes.js'
 import { Collection } from './collection.js'
-import { h, name, prose } from './dom.js'
+import { h, name } from './dom.js'
 import { base, clock, count, now, number, roughlyAgo, span, took, who, word } from './format.js'
 import { instanceOf } from './instance.js'
-import { hasEnded } from './lines.js'
+import { gone, ownerOf } from './lines.js'
 import { isLive } from './livestate.js'
 import { must } from './narrow.js'
 import { link, place } from './place.js'
+import { masked, secret } from './summary.js'
 import { command, heading, problems, view } from './view.js'
 
 /** @import { Entry } from '../types/api.js' */
@@ -105,6 +106,12 @@ const title = (path, text = base(path)) => h('a.path', { href: link({ path }) },
 /** @param {string} time */
 const when = (time) => (place.at ? clock(time) : roughlyAgo(time))
 
+/** @param {[string, string | null]} label */
+function label([key, value]) {
+  const text = `${key}=${value ?? ''}`
+  return [name(secret.test(text) ? `${key}: value hidden` : text, 'bdi.tag'), ' ']
+}
+
 /** @param {string} service @param {Entry[]} files @param {Collection} sessions */
 function instances(service, files, sessions) {
   const rows = files.flatMap((file) => {
@@ -114,14 +121,18 @@ function instances(service, files, sessions) {
   const listed = new Set(rows.filter((row) => !row.problem).map((row) => row.addr))
   return rows.map(({ file, addr = '', meta, problem }, i) => {
     const session = /^([0-9a-f]{32})-/.exec(base(file.path))?.[1]
-    const dead = session && hasEnded(sessions, session)
+    const dead = session && gone(ownerOf(sessions, session, file.rev))
     const tag = problem ? 'skipped' : dead && 'no heartbeat'
     return {
       key: file.path,
       cells: [
         !i && [title(`/service/${service}`), h('span.dim', null, ` ${count(listed.size, 'instance')}`)],
-        [name(addr, 'bdi.mono'), ' ', tag && h('span.tag.bad', null, tag)],
-        Object.entries(meta ?? {}).map(([key, value]) => [name(`${key}=${value ?? ''}`, 'bdi.tag'), ' ']),
+        [
+          secret.test(addr) && addr.includes('@') ? masked('', addr) : name(addr, 'bdi.mono'),
+          ' ',
+          tag && h('span.tag.bad', null, tag),
+        ],
+        Object.entries(meta ?? {}).map(label),
         [when(file.time), !session && ', by hand'],
       ],
       note: problem && h('p.wrong', null, 'Readers skip ', title(file.path), `, because ${problem}.`),
@@ -147,7 +158,7 @@ function queueRow(queue, files, buried) {
       ready.length > 0 && !place.at && span(now() - oldest),
     ],
     note: failed.length > 0 && [
-      h('p', null, reason && ['A job failed with: ', prose(reason, 'bdi.mono'), '. '], 'To try the buried jobs again:'),
+      h('p', null, reason && ['A job failed with: ', masked(queue, reason), '. '], 'To try the buried jobs again:'),
       command(kick(queue, failed.length)),
     ],
   }
@@ -169,6 +180,7 @@ function runRow(file) {
       : run.host
         ? ['.good', 'ok']
         : ['', 'not run yet']
+  const output = String(run.output ?? '').trim()
   const wait = Date.parse(run.next ?? '') - now()
   return {
     key: file.path,
@@ -182,18 +194,7 @@ function runRow(file) {
         h('span.dim', null, `, took ${took(run.took_ms ?? 0)}`),
       ],
       run.next && (place.at ? clock(run.next) : wait > 0 ? `in ${span(wait)}` : `due for ${span(-wait)}`),
-      prose(
-        [
-          run.error,
-          String(run.output ?? '')
-            .trim()
-            .split('\n')
-            .at(-1),
-        ]
-          .filter(Boolean)
-          .join(': '),
-        'bdi.mono',
-      ),
+      masked(file.path, [run.error, output.split('\n').at(-1)].filter(Boolean).join(': '), `${run.error} ${output}`),
     ],
   }
 }
@@ -202,6 +203,7 @@ function runRow(file) {
 /** @param {Entry} file @param {Collection} seen */
 function flagRow(file, seen) {
   const flag = base(file.path)
+  const value = textOf(must(file.bytes))?.trim() ?? 'binary data'
   /** @param {FlagUser} p */
   const usesFlag = (p) => Array.isArray(p.flags) && p.flags.includes(flag)
   /** @type {{ group: string, programs: FlagUser[] }[]} */
@@ -235,12 +237,12 @@ function flagRow(file, seen) {
     key: flag,
     cells: [
       title(file.path),
-      prose(textOf(must(file.bytes))?.trim().slice(0, 200) ?? 'binary data', 'bdi.mono'),
+      masked(flag, value.slice(0, 200), value),
       [name(who(file.author)), h('span.dim', null, ` ${when(file.time)}`)],
       users.map(usage),
     ],
     note:
       Boolean(rejection) &&
-      h('p.wrong', null, 'Programs reject this value and keep the previous one: ', prose(rejection)),
+      h('p.wrong', null, 'Programs reject this value and keep the previous one: ', masked(flag, rejection, value)),
   }
 }

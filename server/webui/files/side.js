@@ -5,7 +5,7 @@ import * as api from './api.js'
 import { commandsFor } from './commands.js'
 import { askPath } from './dialogs.js'
 import { closest, fill, h, icon, late, paced, patch, query, soon, tail } from './dom.js'
-import { feed, on } from './feed.js'
+import { feed, on, onPoll } from './feed.js'
 import { below } from './format.js'
 import { people } from './journal.js'
 import { List } from './list.js'
@@ -105,6 +105,9 @@ export class Side {
     this.settle = paced(400, () => this.askDoubted())
     on('change', (change) => this.apply(change))
     on('reset', () => this.load())
+    onPoll(
+      () => !place.at && this.found === this.coming && !api.ownDirs().every(api.isWatched) && this.find(place.find),
+    )
     on('rights', () => {
       add.hidden = !mayWrite(api.root(), true)
       this.offer()
@@ -362,7 +365,7 @@ export class Side {
   }
 
   // keyInSearch handles a key in the search field. Enter chooses the first result,
-  // but prefers a file with exactly that name.
+  // but prefers a file whose name begins with the text.
   /** @param {KeyboardEvent} e */
   async keyInSearch(e) {
     const first = query('button', this.commands)

@@ -1,6 +1,7 @@
 // The difference between two values in a few words, such as "workers 12 → 20".
 
 import { same, textOf } from './bytes.js'
+import { middleOf } from './diff.js'
 import { h, name, prose } from './dom.js'
 import { count, size } from './format.js'
 import { parse } from './json.js'
@@ -30,6 +31,14 @@ export const secret = new RegExp(
   'i',
 )
 
+// masked shows text from the file at path, unless that file may have a secret. whole is the value
+// that text is a part of.
+/** @param {string} path @param {unknown} text */
+export const masked = (path, text, whole = text) =>
+  text && (secret.test(path) || secret.test(String(whole)))
+    ? h('span.dim', null, 'value hidden')
+    : prose(text, 'bdi.mono')
+
 // summarize returns the differences as rows {key, before, after, hidden}, or as a sentence.
 // A missing file is undefined.
 /** @param {Bytes} [before] @param {Bytes} [after] @returns {Summary} */
@@ -54,6 +63,8 @@ export function summarize(before, after) {
       after: b.get(id)?.value,
       hidden: [a.get(id), b.get(id)].some((setting) => setting && isSecret(setting, hasSecret)),
     }))
+  const [from, to] = texts.map((text) => (text.includes('\r\n') ? 'CRLF' : text.includes('\n') ? 'LF' : ''))
+  if (from && to && from !== to) rows.unshift({ key: 'line ends', before: from, after: to, hidden: false })
   return rows.length ? rows : before && after ? 'only spacing or order changed' : 'empty'
 }
 
@@ -115,7 +126,8 @@ function addLines(lines, add) {
 }
 
 /** @param {string} text */
-const cut = (text) => (text.length > longest ? `${text.slice(0, longest)}…` : text)
+const cut = (text, from = 0) =>
+  `${from ? '…' : ''}${text.slice(from, from + longest)}${text.length > from + longest ? '…' : ''}`
 
 /** @param {Difference} difference */
 function row({ key, before, after, hidden }) {
@@ -123,7 +135,9 @@ function row({ key, before, after, hidden }) {
   if (hidden) return h('div', null, label, h('span.dim', null, 'value hidden'))
   if (before === undefined) return h('div', null, h('ins.added', null, label, prose(cut(must(after)))))
   if (after === undefined) return h('div', null, h('del.removed', null, label, prose(cut(before))))
-  return h('div', null, label, prose(cut(before), 'del'), ' → ', prose(cut(after), 'ins'))
+  const { head } = middleOf(before, after)
+  const from = head > longest / 2 && Math.max(before.length, after.length) > longest ? head - longest / 4 : 0
+  return h('div', null, label, prose(cut(before, from), 'del'), ' → ', prose(cut(after, from), 'ins'))
 }
 
 // summaryView shows a result of summarize, with at most the given number of rows.

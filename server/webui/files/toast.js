@@ -18,11 +18,12 @@ function closeLater() {
   timer = setTimeout(() => (element().matches(':hover, :focus-within') ? closeLater() : closeToast()), lifetime)
 }
 
+// A toast about a failed write stays until it is closed or replaced, since the user may be away.
 /** @param {Child} text @param {() => Promise<void>} [undo] */
-export function toast(text, undo) {
+export function toast(text, undo, failed = false) {
   const run = () => {
     closeToast()
-    undo?.().catch((error) => toast(`The undo failed. ${error.message}`))
+    undo?.().catch((error) => toast(`Undo: ${error.message}`, undefined, true))
   }
   fill(
     element(),
@@ -30,9 +31,8 @@ export function toast(text, undo) {
     undo && h('button.undo', { title: 'Undo (u)', onclick: run }, 'Undo'),
     h('button.square', { 'aria-label': 'Close', onclick: closeToast }, icon('close')),
   )
-  closeLater()
+  if (failed) clearTimeout(timer)
+  else closeLater()
 }
-
-export const undoLast = () => query('.undo', element())?.click()
 
 on('store', closeToast) // the rev to undo has another meaning now

@@ -54,6 +54,6 @@ function failureOf(sources) {
 function hiddenPart(sources) {
   const errors = [feed.statusError, ...sources.map((files) => files.error)]
   const denied = errors.some((error) => error?.code === 'DENIED')
-  if (denied || feed.status?.hash === '') return 'This token may not read everything, so some checks were skipped.'
-  return api.root() === '/' ? '' : 'This page follows only one directory, so some checks were skipped.'
+  const narrow = denied || feed.status?.hash === '' || api.ownDirs()[0] !== '/'
+  return narrow ? 'This token may not read everything, so some checks were skipped.' : ''
 }

@@ -81,4 +81,4 @@ export interface RawMember {
 }
 
 /** Failure is any error that the page catches. Only a refusal has the fields of a problem. */
-export type Failure = Error & Omit<RawProblem, 'detail'> & { gaps?: Gap[] | null; progress?: string }
+export type Failure = Error & Omit<RawProblem, 'detail'> & { gaps?: Gap[] | null }

@@ -1,4 +1,3 @@
 // The module that shapes.go generates.
 
 export const shapes: { kind: string; path: RegExp; value?: RegExp }[]
-export const needs: { path: RegExp; by: string }[]

@@ -1,0 +1,136 @@
+package webplan
+
+// This file has the JSON that restore.js reads.
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/tree"
+	"github.com/doozer-store/doozer/client/undo"
+)
+
+// response is a plan. Its steps are in the order of the transaction.
+type response struct {
+	// Revs are the revs of an undo, as arguments of the command.
+	Revs    string   `json:"revs,omitempty"`
+	Notes   []string `json:"notes,omitempty"`
+	Refusal *refusal `json:"refusal,omitempty"`
+	// Guard is a directory in which nothing may have changed since a rev.
+	Guard *guard `json:"guard,omitempty"`
+	steps []step
+}
+
+type guard struct {
+	Path string `json:"path"`
+	Rev  int64  `json:"rev"`
+}
+
+// step changes one file.
+type step struct {
+	Path string `json:"path"`
+	// Rev is the current rev of the file, or 0 if it is missing. If Check is set, that is a
+	// condition of the transaction.
+	Rev   int64  `json:"rev"`
+	Check bool   `json:"check,omitempty"`
+	Del   bool   `json:"del,omitempty"`
+	Value []byte `json:"value_base64,omitempty"`
+	// Lost has the later changes that the step discards, oldest first.
+	Lost []change `json:"lost,omitempty"`
+}
+
+// change is undo.Change.
+type change struct {
+	Rev     int64     `json:"rev"`
+	Time    time.Time `json:"time"`
+	Author  string    `json:"author"`
+	Message string    `json:"message,omitempty"`
+	Del     bool      `json:"del,omitempty"`
+}
+
+// refusal says why there are no steps.
+type refusal struct {
+	Text  string `json:"text"`
+	Offer offer  `json:"offer,omitempty"`
+}
+
+// offer is what the user can do about a refusal.
+type offer string
+
+const (
+	offerMine    offer = "mine"    // repeat the request with that parameter
+	offerPartial offer = "partial" // likewise
+	offerCommand offer = "command" // use the command line
+)
+
+// partError is the refusal of a plan that the caller can have in part.
+type partError refusal
+
+func (e *partError) Error() string { return e.Text }
+
+// refuse makes err the reason why r has no steps.
+func (r *response) refuse(err error) {
+	r.Notes = nil
+	r.Refusal = &refusal{Text: err.Error()}
+	refused, _ := errors.AsType[*undo.Refusal](err)
+	switch part, isPart := errors.AsType[*partError](err); {
+	case isPart:
+		r.Refusal.Offer = part.Offer
+	case refused != nil && (refused.Cause == undo.MayHideFiles || refused.Cause == undo.OnlyAPart):
+		r.Refusal.Offer = offerMine
+	case errors.Is(err, errTooLarge), errors.Is(err, tree.ErrNeedsBatches):
+		r.Refusal = &refusal{"this change is too large for the page", offerCommand}
+	case errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, client.ErrNoQuorum):
+		r.Refusal = &refusal{"the node has not finished the comparison in " + timeout.String(), offerCommand}
+	}
+}
+
+// setSteps describes txn, which carries out plan.
+func (r *response) setSteps(plan tree.Plan, txn client.Txn, lost undo.Losses) {
+	index := make(map[string]int, len(txn.Do))
+	r.steps = make([]step, len(txn.Do))
+	for i, op := range txn.Do {
+		index[op.Path] = i
+		r.steps[i] = step{Path: op.Path, Del: op.Del, Value: op.Value}
+		for _, c := range lost[op.Path] {
+			r.steps[i].Lost = append(r.steps[i].Lost, change(c))
+		}
+	}
+	for _, d := range plan {
+		if d.B != nil {
+			r.steps[index[d.Name]].Rev = d.B.Rev
+		}
+	}
+	for _, c := range txn.If {
+		if c.Kind == client.CondDirUnchanged {
+			r.Guard = &guard{c.Path, c.Rev}
+		} else {
+			r.steps[index[c.Path]].Check = true
+		}
+	}
+}
+
+// write sends r as {"plan": ..., "steps": [...]}. It encodes one step at a time, to need no second
+// copy of the values. Writes fail only if the client has disconnected.
+func (r *response) write(to io.Writer) {
+	w := bufio.NewWriter(to)
+	enc := json.NewEncoder(w)
+	_, _ = w.WriteString(`{"plan":`)
+	_ = enc.Encode(r)
+	_, _ = w.WriteString(`,"steps":[`)
+	for i := range r.steps {
+		if i > 0 {
+			_ = w.WriteByte(',')
+		}
+		if enc.Encode(&r.steps[i]) != nil {
+			return
+		}
+	}
+	_, _ = w.WriteString("]}\n")
+	_ = w.Flush()
+}

@@ -1,0 +1,173 @@
+// Package webplan (internal to doozer) plans undos and reverts for the web UI.
+//
+// It runs package undo, like the command line, as a client that reaches its own node in memory
+// with the caller's credentials. So every read passes the gate, and is limited and audited as
+// usual. The node writes nothing and keeps no state: the page shows the steps, and sends them as
+// one transaction.
+//
+// A plan counts as a request of the caller, until its response is sent. If it needs more memory
+// than one request may have, or more than one transaction, the page shows the command instead.
+package webplan
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/fileset"
+	"github.com/doozer-store/doozer/client/tree"
+	"github.com/doozer-store/doozer/client/undo"
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server"
+	"github.com/doozer-store/doozer/server/httpapi"
+	"github.com/doozer-store/doozer/server/wire"
+)
+
+// timeout limits the reads of a plan. The page waits a little longer.
+const timeout = 10 * time.Second
+
+// Planner serves the plans of a node.
+type Planner struct{ Node server.Local }
+
+// Plan writes the plan for req to w, as JSON. It writes nothing if it returns an error, which is
+// a gRPC error.
+func (p Planner) Plan(ctx context.Context, req httpapi.PlanRequest, w io.Writer) error {
+	memory := &memory{hold: p.Node.Gate().ShareOf(ctx).NewHold()}
+	defer memory.release()
+	j := &job{PlanRequest: req, planner: undo.Planner{Timeout: timeout, Live: undo.NoLiveState}}
+	if req.Undo != 0 {
+		j.out.Revs = fmt.Sprint(req.Undo)
+	}
+	err := memory.reserve(clientBytes)
+	if err == nil {
+		err = p.run(ctx, j, memory)
+	}
+	if overloaded, ok := errors.AsType[*overloadedError](err); ok {
+		return wire.Status(overloaded.refusal)
+	}
+	if errors.Is(err, client.ErrDenied) {
+		return wire.Status(wire.Errorf(doozerpb.Code_DENIED, "%v", err))
+	}
+	if err != nil {
+		j.out.refuse(err)
+	}
+	j.out.write(w)
+	return nil
+}
+
+// run connects j to the node as the caller of ctx, and makes its plan.
+func (p Planner) run(ctx context.Context, j *job, memory *memory) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	dial, stop := p.Node.Pipe(ctx)
+	defer stop()
+	db, err := client.Open(ctx, "doozer:?ca=127.0.0.1:1&stay=named", client.WithDialOptions(dial...)) // the pipe ignores the address
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	rev, err := db.Rev(ctx)
+	if err != nil {
+		return err
+	}
+	if wanted := max(j.Undo, j.To); wanted > rev {
+		return fmt.Errorf("rev %d is in the future: the store is only at rev %d", wanted, rev)
+	}
+	j.now = tree.Moment{DB: db, Rev: rev, Reserve: memory.reserve}
+	permit := p.Node.Gate().Permit(ctx)
+	j.mayWrite = func(path string) bool { return permit.Write(path) == nil }
+	if j.Undo != 0 {
+		return j.undo(ctx)
+	}
+	return j.revert(ctx)
+}
+
+// job makes one plan.
+type job struct {
+	httpapi.PlanRequest
+	planner  undo.Planner
+	now      tree.Moment
+	mayWrite func(path string) bool
+	out      response
+}
+
+func (j *job) undo(ctx context.Context) error {
+	opts := undo.Options{Whole: true, Mine: j.Mine}
+	if j.Path != "" {
+		opts.Only = []string{j.Path}
+	}
+	u, err := j.planner.Undo(ctx, j.now, tree.Revs{j.Undo}, opts)
+	j.out.Revs = u.Revs.String()
+	if err != nil {
+		return err
+	}
+	return j.finish(ctx, u.Result, u.Lost, tree.Guard{})
+}
+
+func (j *job) revert(ctx context.Context) error {
+	db := j.now.DB
+	was := tree.Moment{DB: db, Rev: j.To, Skipped: tree.NewSkipped(j.Partial)}
+	r, err := j.planner.Revert(ctx, j.Path, was, j.now)
+	if errors.Is(err, client.ErrTooLate) && !j.Partial {
+		// Without gaps, no other file reaches back further.
+		if gaps, _ := db.Gaps(ctx, fileset.Of(j.Path).Below(), client.AtRev(j.To)); len(gaps) > 0 {
+			return &partError{tree.DescribeGaps(gaps), offerPartial}
+		}
+	}
+	if err != nil {
+		return err
+	}
+	lost, err := r.Lost(ctx)
+	if err != nil {
+		return err
+	}
+	sight, err := tree.SightOf(ctx, db)
+	if err != nil {
+		return err
+	}
+	if sight.MayHide(j.Path) {
+		r.Notes = append(r.Notes, undo.Note{Kind: undo.SkippedExcepted})
+	}
+	if sight.Excepts || was.Skipped.Any() { // the node would deny the guard, or a busy file would break it
+		r.Guard = tree.Guard{}
+	}
+	j.out.Notes = was.Skipped.Lines()
+	return j.finish(ctx, r.Result, lost, r.Guard)
+}
+
+// finish converts a result to the response.
+func (j *job) finish(ctx context.Context, r undo.Result, lost undo.Losses, guard tree.Guard) error {
+	for _, n := range r.Notes {
+		j.out.Notes = append(j.out.Notes, n.String())
+	}
+	var forbidden []string
+	plan := slices.DeleteFunc(r.Plan, func(d tree.Difference) bool {
+		if j.mayWrite(d.Name) {
+			return false
+		}
+		forbidden = append(forbidden, d.Name)
+		return true
+	})
+	if forbidden != nil {
+		text := "you may not write " + undo.FirstAndMore(forbidden)
+		if !j.Mine {
+			return &partError{text, offerMine}
+		}
+		j.out.Notes = append(j.out.Notes, text)
+	}
+	limit, err := j.now.DB.MaxTxnBytes(ctx)
+	if err != nil {
+		return err
+	}
+	txn, err := plan.Txn(ctx, guard, limit)
+	if err = cmp.Or(err, j.now.Reserve(stepBytes*len(plan))); err != nil {
+		return err
+	}
+	j.out.setSteps(plan, txn, lost)
+	return nil
+}
