@@ -13,6 +13,7 @@ import (
 // beforeCommand has the arguments of each verb that runs a command.
 var beforeCommand = map[string]string{
 	"elect":         "backup --value a",
+	"exec":          "/app/env",
 	"lock":          "backup",
 	"once":          "--every 1h backup",
 	"queue work":    "backups",

@@ -21,6 +21,8 @@ type start struct {
 	exitsNormally bool
 	// survivesInterrupt is set if SIGINT does not end the command, with or without doozer.
 	survivesInterrupt bool
+	// survivesReload is the same for SIGHUP and SIGUSR1, which only the first process gets.
+	survivesReload bool
 }
 
 const trapped = " HUP INT QUIT TERM USR1\n"
@@ -38,7 +40,7 @@ var starts = []start{
 	{name: "timeout", command: "timeout 1h dash start", file: "./server serve old\necho done"},
 	{name: "timeout in a script", command: "dash start", file: "timeout 1h ./server serve old\necho done", survivesInterrupt: true},
 	{name: "timeout in the background", command: "dash start", file: "timeout 1h ./server serve old &\nwait"},
-	{name: "make", command: "make -f start", file: "all:\n\t./server serve old; echo done"},
+	{name: "make", command: "make -f start", file: "all:\n\t./server serve old; echo done", survivesReload: true},
 }
 
 // An ending is a way in which a command ends.
@@ -57,7 +59,11 @@ type ending struct {
 	firstAlone bool
 	// interrupts is set if the signal is SIGINT.
 	interrupts bool
-	end        func(*trial)
+	// reloads is set if it is SIGHUP or SIGUSR1.
+	reloads bool
+	// nohup is set if doozer runs under nohup.
+	nohup bool
+	end   func(*trial)
 }
 
 func toDoozer(sig syscall.Signal) func(*trial) {
@@ -79,11 +85,11 @@ var endings = []ending{
 	{name: "SIGTERM", verb: plainLock, lock: "NAME", end: toDoozer(syscall.SIGTERM)},
 	{name: "Ctrl-C", verb: plainLock, lock: "NAME", terminal: true, interrupts: true, end: typing("\x03")},
 	{name: "Ctrl-Backslash", verb: plainLock, lock: "NAME", terminal: true, end: typing("\x1c")},
-	{name: "closed terminal", verb: plainLock, lock: "NAME", terminal: true, end: func(tr *trial) { tr.keyboard.Close() }},
+	{name: "closed terminal", verb: plainLock, lock: "NAME", terminal: true, reloads: true, end: func(tr *trial) { tr.keyboard.Close() }},
 	{name: "SIGINT", verb: plainLock, lock: "NAME", interrupts: true, end: toDoozer(syscall.SIGINT)},
-	{name: "SIGHUP", verb: plainLock, lock: "NAME", end: toDoozer(syscall.SIGHUP)},
+	{name: "SIGHUP", verb: plainLock, lock: "NAME", reloads: true, end: toDoozer(syscall.SIGHUP)},
 	{name: "SIGQUIT", verb: plainLock, lock: "NAME", end: toDoozer(syscall.SIGQUIT)},
-	{name: "SIGUSR1", verb: plainLock, lock: "NAME", end: toDoozer(syscall.SIGUSR1)},
+	{name: "SIGUSR1", verb: plainLock, lock: "NAME", reloads: true, end: toDoozer(syscall.SIGUSR1)},
 	{name: "doozer killed", verb: plainLock, lock: "NAME", end: toDoozer(syscall.SIGKILL)},
 	{name: "lock lost", verb: "lock NAME", lock: "NAME", end: toDoozer(syscall.SIGSTOP)},
 	{name: "SIGTERM to the group", verb: plainLock, lock: "NAME", end: func(tr *trial) {
@@ -148,6 +154,9 @@ func (tr *trial) run() {
 		tr.await("the next holder waits", tr.hasWaiter)
 	}
 	tr.end(tr)
+	if tr.reloads && tr.survivesReload {
+		tr.signal(tr.old.Process.Pid, syscall.SIGTERM)
+	}
 	if tr.lock != "" {
 		tr.await("the next server starts", func() bool { return tr.logged("next ") })
 	}

@@ -80,6 +80,9 @@ func (tr *trial) await(what string, ok func() bool) {
 func (tr *trial) doozer(words string, tty ...*os.File) *exec.Cmd {
 	args := strings.Fields(strings.ReplaceAll(words, "NAME", tr.unique))
 	cmd := exec.Command(programs.Doozer(tr.t), append([]string{"-a", tr.uri, "--timeout", hang.String()}, args...)...)
+	if tr.nohup {
+		cmd = exec.Command("nohup", cmd.Args...)
+	}
 	cmd.Dir = tr.dir
 	cmd.Env = append(os.Environ(), "MAKEFLAGS=")
 	cmd.Stdout = tr.output

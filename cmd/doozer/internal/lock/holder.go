@@ -43,6 +43,8 @@ type holder struct {
 	storeWait time.Duration
 	// keep means that the lock remains held after the command exits.
 	keep bool
+	// endAfterFailure is runner.Command.EndAfterFailure.
+	endAfterFailure bool
 	// grace is the time between SIGTERM and SIGKILL when doozer is stopped. A
 	// negative value means no limit. stopped is closed when doozer is stopped.
 	grace   time.Duration
@@ -190,8 +192,13 @@ func (r *holder) logJSON(event map[string]any) {
 
 // execute runs the command while t is held.
 func (r *holder) execute(ctx context.Context, s *session.Session, t turn) (status int, lost bool, err error) {
+	// A store that has replaced this one doesn't know the turn, however long its TTL is.
+	replaced := r.c.OutlastReplacement()
+	valid, invalidate := context.WithCancel(t.Context())
+	defer invalidate()
+	context.AfterFunc(replaced, invalidate)
 	job := r.job(t)
-	job.Lost = t.Context().Done()
+	job.Lost = valid.Done()
 	if r.keep {
 		job.Hold = nil
 		job.Lost = nil
@@ -199,6 +206,7 @@ func (r *holder) execute(ctx context.Context, s *session.Session, t turn) (statu
 		return 0, true, err
 	}
 	forwarded := []os.Signal{syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2}
+	job.EndAfterFailure = r.endAfterFailure
 	job.Grace = r.grace
 	if r.grace >= 0 {
 		job.Stop = r.stopped
@@ -212,6 +220,9 @@ func (r *holder) execute(ctx context.Context, s *session.Session, t turn) (statu
 	}
 	job.Signals = signals
 	exit, err := r.guard.Run(job)
+	if err == nil && exit.Lost && replaced.Err() != nil {
+		err = cli.Exit(cli.StatusLost, fmt.Errorf("lost while %s ran: %w", r.argv[0], client.ErrReplaced))
+	}
 	return exit.Status, exit.Lost, err
 }
 

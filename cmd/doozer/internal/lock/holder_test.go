@@ -203,8 +203,10 @@ func TestRealEntryDeleted(t *testing.T) {
 	for verb, log := range map[string]string{"lock": "lock", "elect": "elect", "run": "run-1"} {
 		clitest.AwaitLog(t, filepath.Join(dir, log), "begin", 1, holders[verb])
 	}
-	if inv := program.Do(c.URI(), "", "del", "-r", "/lock"); inv.Status != 0 {
-		t.Fatalf("del: status %d, stderr %q", inv.Status, &inv.Stderr)
+	for _, entry := range strings.Fields(program.Do(c.URI(), "", "find", "/lock/**/e/*").Stdout.String()) {
+		if inv := program.Do(c.URI(), "", "del", entry); inv.Status != 0 {
+			t.Fatalf("del: status %d, stderr %q", inv.Status, &inv.Stderr)
+		}
 	}
 	for _, verb := range []string{"lock", "elect"} {
 		h := holders[verb]

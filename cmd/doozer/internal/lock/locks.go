@@ -49,14 +49,12 @@ func (c *command) addLocks(root *cobra.Command) {
 		Short: "Show lock holders, leaders and waiters",
 		Long: `Locks lists all locks and elections, or only NAME and the names below it. For
 each, it prints the holders first, then the waiters in order. TOKEN is the
-fencing token: the store rejects writes with the token of a lost lock. BEAT is
-the time since the last heartbeat, by the clock of this machine, or '-' for a
-lock held with --keep.
+fencing token. BEAT is the time since the last heartbeat, by the clock of this
+machine, or '-' for a lock held with --keep.
 
 STATE is held, waiting or dead. A dead holder has exited, or has sent no
 heartbeat for longer than its TTL. The next client that wants the lock gets it.
-'doozer locks' may wait a few seconds for a heartbeat before it reports a holder
-as dead.`,
+Locks may wait a few seconds for a heartbeat first.`,
 		Examples: []string{"doozer locks", "doozer locks db", "doozer locks -o json | jq 'select(.state==\"held\")'"},
 		Args:     cli.Args("[NAME]"),
 		Exit:     "  0   done, even if the list is empty\n  2   any error\n  64  usage",

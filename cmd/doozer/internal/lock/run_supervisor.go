@@ -105,10 +105,10 @@ func (s *supervisor) holdPlaces(ctx context.Context, db *client.Client, sess *se
 }
 
 // isTemporary reports whether run continues after err. The verb exits only on
-// errors that the command line caused.
+// errors that the command line caused, and if the store was replaced.
 func (s *supervisor) isTemporary(err error) bool {
 	var usage *cli.UsageError
-	for _, e := range [...]error{client.ErrBadTarget, line.ErrBadName, line.ErrBadLimit, line.ErrConf, session.ErrBadTTL} {
+	for _, e := range [...]error{client.ErrBadTarget, client.ErrReplaced, line.ErrBadName, line.ErrBadLimit, line.ErrConf, session.ErrBadTTL} {
 		if errors.Is(err, e) {
 			return false
 		}

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"context"
 	"os"
 	"os/signal"
 	"slices"
@@ -81,5 +82,26 @@ func retakeTerminal(stdin any) {
 	if f, ok := stdin.(*os.File); ok {
 		signal.Ignore(syscall.SIGTTOU) // sent to a background process by the next line
 		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.TIOCSPGRP, unix.Getpgrp())
+	}
+}
+
+// ReapAsInit collects exited processes until ctx is done, if doozer is the first process of a
+// container. It then inherits the orphans of health checks and of 'docker exec', which would
+// remain as zombies. It may collect a guard too, whose status nobody needs.
+func ReapAsInit(ctx context.Context) {
+	if os.Getpid() != 1 {
+		return
+	}
+	exited, stop := Signals(syscall.SIGCHLD)
+	defer stop()
+	for {
+		if pid, _ := unix.Wait4(-1, nil, unix.WNOHANG, nil); pid > 0 {
+			continue
+		}
+		select {
+		case <-exited:
+		case <-ctx.Done():
+			return
+		}
 	}
 }

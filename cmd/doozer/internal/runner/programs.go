@@ -2,6 +2,7 @@ package runner
 
 import (
 	"fmt"
+	"os/signal"
 	"slices"
 	"syscall"
 	"time"
@@ -12,6 +13,7 @@ import (
 // A signal ends the shell of a start script at once, while the server in it needs time
 // to shut down. So if a command has got a signal, or its status reports one, its remaining
 // programs get SIGTERM when it exits, and SIGKILL after the grace. Daemons are spared.
+// Command.EndAfterFailure extends that to any failure.
 
 // statusTimeout is the status of timeout(1) after it has sent a signal.
 const statusTimeout = 124
@@ -23,8 +25,12 @@ func (e Exit) reportsSignal() bool {
 
 // noteExit records the exit of the command's first process, and begins the grace.
 func (w *watchdog) noteExit(e Exit, now time.Duration) {
+	e.Stopped = w.stoppedBy != 0
+	if e.Stopped && e.Status == 0 {
+		e.Status = 128 + int(w.stoppedBy)
+	}
 	w.exit = &e
-	if e.reportsSignal() {
+	if e.reportsSignal() || w.start.EndAfterFailure && e.Status != 0 {
 		w.enter(signaled)
 	}
 	w.termAt = now
@@ -56,9 +62,12 @@ func (w *watchdog) remaining(now time.Duration) []int {
 	if w.phase == undisturbed || waitIsUseless {
 		return nil
 	}
-	return slices.DeleteFunc(orphans(w.pid), func(pid int) bool {
-		return slices.Contains(w.earlier, pid) || w.isDaemon(pid)
-	})
+	return slices.DeleteFunc(w.leftBehind(), w.isDaemon)
+}
+
+// leftBehind returns the programs that have outlived the command's first process.
+func (w *watchdog) leftBehind() []int {
+	return slices.DeleteFunc(orphans(w.pid), func(pid int) bool { return slices.Contains(w.earlier, pid) })
 }
 
 // isDaemon reports whether a process was started with setsid, or with 'nohup ... &'.
@@ -72,12 +81,16 @@ func (w *watchdog) isDaemon(pid int) bool {
 	// Some servers ignore SIGHUP by themselves, such as Redis.
 	background := ignores(pid, syscall.SIGINT) || groupOf(pid) != w.pid
 	commandGotTerm := w.gotTerm[w.pid] || w.exit != nil && w.exit.Status == 128+int(syscall.SIGTERM)
-	nohup := background && ignores(pid, syscall.SIGHUP)
+	// If doozer itself runs under nohup, every process inherits that.
+	nohup := background && ignores(pid, syscall.SIGHUP) && !signal.Ignored(syscall.SIGHUP)
 	return nohup && !commandGotTerm && !w.gotTerm[pid]
 }
 
 // stopPrograms sends the signals that are due to the remaining programs.
 func (w *watchdog) stopPrograms(pids []int, now time.Duration) {
+	if now >= w.termAt {
+		w.announceStop(pids)
+	}
 	for _, pid := range pids {
 		switch {
 		case now >= w.killAt:
@@ -96,6 +109,31 @@ func (w *watchdog) stopPrograms(pids []int, now time.Duration) {
 	}
 	w.warn(text)
 	w.warnIfDenied()
+}
+
+// announceStop says which programs the guard stops and why, unless doozer was asked to stop
+// the command.
+func (w *watchdog) announceStop(pids []int) {
+	pids = slices.DeleteFunc(slices.Clone(pids), func(pid int) bool { return w.announced[pid] })
+	if w.phase >= askedToStop || len(pids) == 0 {
+		return
+	}
+	for _, pid := range pids {
+		w.announced[pid] = true
+	}
+	which := describe(pids[0])
+	if len(pids) > 1 {
+		which += fmt.Sprintf(" and %d more", len(pids)-1)
+	}
+	why := fmt.Sprintf("has ended with status %d", w.exit.Status)
+	if w.exit.Status == 0 && w.phase == signaled {
+		why = "has ended after a signal"
+	}
+	remedy := "start it with setsid"
+	if w.start.Clean {
+		remedy = "start it outside of doozer"
+	}
+	w.warn(fmt.Sprintf("stopping %s, because %s %s; to keep a program, %s", which, w.start.Args[0], why, remedy))
 }
 
 // termProgram sends SIGTERM to a remaining program. If it is in another group, as under

@@ -172,7 +172,7 @@ func TestGraceOfPrograms(t *testing.T) {
 // The programs of a script that has died of sig may ignore SIGTERM. They must not keep the Hold.
 func testLimit(t *testing.T, sig syscall.Signal, grace time.Duration) {
 	s := newScript(t, "setsid sh -c 'echo $$ >daemon; exec sleep 100' & "+stubborn+awaitSignal)
-	s.guard.warn = func(string) { s.signals <- syscall.SIGTERM } // must not cancel the limit
+	s.guard.warn = func(string) { s.guard.sendOrder(order{Signal: int(syscall.SIGTERM)}) } // must not cancel the limit
 	s.Grace = grace
 	var daemon int
 	s.Started = func(pid int) {
@@ -282,4 +282,79 @@ func (h *endingHold) Deadline() time.Duration {
 		return 0
 	}
 	return rolling(time.Hour).Deadline()
+}
+
+// A request to reload reaches only the first process, since it would kill a worker.
+func TestReload(t *testing.T) {
+	for _, sig := range []syscall.Signal{syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2} {
+		// A worker that dies of the signal has another status than that of SIGKILL.
+		s := newScript(t, "sleep 100 & echo $! >pid; trap 'kill -9 $!; wait $!; exit $?' HUP USR1 USR2; "+awaitSignal)
+		s.Started = func(int) {
+			s.await("ready")
+			s.signals <- sig
+		}
+		if exit, err := s.guard.Run(s.Job); err != nil || exit.Status != 128+int(syscall.SIGKILL) || exit.Stopped {
+			t.Errorf("%v: %+v, %v", sig, exit, err)
+		}
+	}
+}
+
+// A command that exits with 0 when doozer stops it has not succeeded.
+func TestStoppedIsNoSuccess(t *testing.T) {
+	for name, c := range map[string]struct {
+		stop   func(s *script)
+		status int
+	}{
+		"Stop":                 {func(s *script) { s.guard.sendOrder(order{Stop: true}) }, 143},
+		"Lost":                 {func(s *script) { s.guard.sendOrder(order{Lost: true}) }, 143},
+		"SIGTERM":              {func(s *script) { s.signals <- syscall.SIGTERM }, 143},
+		"SIGINT":               {func(s *script) { s.signals <- syscall.SIGINT }, 130},
+		"SIGTERM to the guard": {func(s *script) { s.guard.cmd.Process.Signal(syscall.SIGTERM) }, 143},
+		"SIGHUP":               {func(s *script) { s.signals <- syscall.SIGHUP }, 0},
+	} {
+		s := newScript(t, "trap 'exit 0' HUP INT TERM; "+awaitSignal)
+		s.Hold = rolling(time.Hour)
+		s.TTL = time.Hour
+		s.Started = func(int) {
+			s.await("ready")
+			c.stop(s)
+		}
+		exit, err := s.guard.Run(s.Job)
+		isStopped := c.status != 0
+		if err != nil || exit.Status != c.status || exit.Stopped != isStopped || (exit.Err() != nil) != isStopped {
+			t.Errorf("%s: %+v, %v; want status %d", name, exit, err, c.status)
+		}
+	}
+}
+
+// If nobody has asked for it, the guard says once which programs it stops, why, and how to keep them.
+func TestStopIsAnnounced(t *testing.T) {
+	t.Parallel()
+	tests := make(map[string]func(*testing.T))
+	for name, c := range map[string]struct {
+		end    string
+		change func(*Command)
+		want   string
+	}{
+		"timeout":  {"exit 124", func(*Command) {}, "status 124; to keep a program, start it with setsid"},
+		"no grace": {"exit 141", func(c *Command) { c.Grace = 0 }, "status 141; to keep a program, start it with setsid"},
+		"failure":  {"exit 1", func(c *Command) { c.EndAfterFailure = true }, "status 1; to keep a program, start it with setsid"},
+		"clean":    {"exit 0", func(c *Command) { c.Clean = true }, "status 0; to keep a program, start it outside of doozer"},
+		"success":  {"exit 0", func(c *Command) { c.EndAfterFailure = true }, ""},
+	} {
+		tests[name] = func(t *testing.T) {
+			s := newScript(t, "sleep 100 & echo $! >pid; until grep -q sleep /proc/$!/comm; do :; done; "+c.end)
+			c.change(&s.Command)
+			var got, want string
+			s.guard.warn = func(text string) { got += text }
+			outlived := s.run()
+			if c.want != "" {
+				want = fmt.Sprintf("stopping process %d (sleep), because sh has ended with %s", s.program(), c.want)
+			}
+			if got != want || outlived != (want == "") {
+				t.Errorf("outlived %t, warnings %q; want %q", outlived, got, want)
+			}
+		}
+	}
+	together(t, tests)
 }

@@ -30,6 +30,9 @@ type Command struct {
 	// programs. A negative value means defaultGrace, or no limit after a forwarded SIGTERM
 	// or SIGINT; the Job must then have no Stop.
 	Grace time.Duration
+	// EndAfterFailure stops the remaining programs after any failure of the first process.
+	// Otherwise that needs a signal.
+	EndAfterFailure bool
 	// Clean kills the processes that the command leaves behind when it exits. They
 	// are always killed if the command had to be stopped.
 	Clean bool
@@ -56,7 +59,8 @@ type Job struct {
 	// Lost, if not nil, is closed if the Hold ends before its deadline. The command then
 	// gets SIGTERM at once, and has the usual time until SIGKILL.
 	Lost <-chan struct{}
-	// Signals are forwarded to the command.
+	// Signals are forwarded to the command. Only its first process gets SIGHUP, SIGUSR1
+	// and SIGUSR2.
 	Signals <-chan os.Signal
 	// Stop, if not nil, stops the command when it is closed.
 	Stop <-chan struct{}
@@ -67,9 +71,13 @@ type Job struct {
 // Exit describes the end of a command.
 type Exit struct {
 	// Status is the exit status of the command's first process, or 128 plus the number
-	// of the signal that killed it.
+	// of the signal that killed it. It is never 0 if Stopped is set: many programs exit
+	// with 0 at SIGTERM, although their work is not done. It is then 128 plus the number
+	// of that signal.
 	Status int
 	Signal syscall.Signal // 0 if no signal killed the command
+	// Stopped is set if doozer has sent SIGTERM or SIGINT before the first process exited.
+	Stopped bool
 	// Lost is set if the guard stopped the command because its Hold was about to
 	// end.
 	Lost   bool
@@ -88,8 +96,11 @@ func (e Exit) Err() error {
 type ExitError struct{ Exit }
 
 func (e *ExitError) Error() string {
-	if e.Signal != 0 {
+	switch {
+	case e.Signal != 0:
 		return "signal: " + e.Signal.String()
+	case e.Stopped:
+		return "stopped before it had finished"
 	}
 	return fmt.Sprintf("exit status %d", e.Status)
 }

@@ -235,8 +235,10 @@ func TestSurvivorIsNamed(t *testing.T) {
 	lost := make(chan struct{})
 	var warning string
 	g.warn = func(text string) {
-		warning = text
-		close(lost)
+		if strings.Contains(text, "waiting") {
+			warning = text
+			close(lost)
+		}
 	}
 	exit, err := g.Run(Job{
 		Command: shell(t, `sh -c 'trap : USR1 TERM; echo $$ >`+ready+`; while :; do sleep 0.1; done'; true`),

@@ -77,6 +77,10 @@ func (c *command) addFlagSet(root *cobra.Command) {
 		Exit:   exitSet,
 		Writes: true,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			withCat := func(file string) string { return c.LineWith(args[1]) + ` -- "$(cat` + redirect(file) + `)"` }
+			if err := c.CheckValueArg(args, 1, withCat); err != nil {
+				return err
+			}
 			return c.changeFlag(ctx, args[0], wait, func(ctx context.Context, db *client.Client, path string) (int64, error) {
 				return db.Set(ctx, path, []byte(args[1]), client.Message(message))
 			})

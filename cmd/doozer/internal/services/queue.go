@@ -60,6 +60,14 @@ func (c *command) withQueue(ctx context.Context, name string, fn func(ctx contex
 	})
 }
 
+// redirect returns the end of a command line that reads file, where "-" is stdin.
+func redirect(file string) string {
+	if file == "-" {
+		return ""
+	}
+	return " <" + cli.ShellQuote(file)
+}
+
 func (c *command) addPut(root *cobra.Command) {
 	var priority int
 	var delay, ttr time.Duration
@@ -74,6 +82,9 @@ body from stdin, which must not be empty. Workers get the job with the lowest
 		Exit:     exitPut,
 		Writes:   true,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			if err := c.CheckValueArg(args, 1, func(file string) string { return c.LineWith(args[1]) + redirect(file) }); err != nil {
+				return err
+			}
 			var body []byte
 			switch {
 			case len(args) > 1:
