@@ -128,6 +128,28 @@ func (d *Dir) Gaps() (list []string) {
 	return list
 }
 
+// Timeline is the part of an archive between two restores of the store.
+type Timeline struct {
+	Backups []Backup // in order of rev; never empty
+	End     int64    // all higher revs belong to later timelines
+}
+
+// Timelines returns the timelines that have a backup, in order.
+func (d *Dir) Timelines() (list []Timeline) {
+	start := 0
+	for i, b := range d.Backups {
+		if i+1 == len(d.Backups) {
+			return append(list, Timeline{d.Backups[start:], math.MaxInt64})
+		}
+		next := d.Backups[i+1]
+		if end, _ := d.end(b.Rev); restoredBetween(b, next, next.Oldest-end) {
+			list = append(list, Timeline{d.Backups[start : i+1], max(end, next.Oldest-1)})
+			start = i + 1
+		}
+	}
+	return nil
+}
+
 // restoredBetween reports whether the store was restored between two backups. jump is the number
 // of revs between them that the archive lacks.
 //

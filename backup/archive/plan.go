@@ -169,15 +169,15 @@ func (p *Plan) Changes() iter.Seq2[Change, error] {
 	}
 }
 
-// ChangesAfter yields all readable changes after rev, even those behind a hole. They may be out of
-// order, and repeat. It yields an error for a damaged file, and continues with the next.
-func (d *Dir) ChangesAfter(rev int64) iter.Seq2[Change, error] {
+// ChangesBetween yields all readable changes after rev and up to end, even those behind a hole. They
+// may be out of order, and repeat. It yields an error for a damaged file, and continues with the next.
+func (d *Dir) ChangesBetween(rev, end int64) iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) {
 		for _, c := range d.changes {
-			if c.to <= rev {
+			if c.to <= rev || c.From > end {
 				continue
 			}
-			done, err := c.read(rev, func(ch Change) bool { return yield(ch, nil) }, new(c.From-1))
+			done, err := c.read(rev, func(ch Change) bool { return ch.Rev > end || yield(ch, nil) }, new(c.From-1))
 			if done || err != nil && !yield(Change{}, fmt.Errorf("%s: %w", c.path, err)) {
 				return
 			}

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/restore"
 	"github.com/spf13/cobra"
@@ -179,7 +180,7 @@ Sequences continue at higher numbers, and jobs in queues are buried, because the
 backup doesn't show which numbers and jobs were used since. --live-state keeps
 both as they were.
 
-Keys and access tokens that were revoked between --to and the end of FILE stay
+Credentials and rights that were revoked between --to and the end of FILE stay
 revoked. Name the identities that you have revoked after that in --revoke.`,
 		Example: `  doozerd restore --from store.backup --data-dir /var/lib/doozer-new
   doozerd restore --from store.backup --to 4711 --data-dir NEW
@@ -207,7 +208,7 @@ revoked. Name the identities that you have revoked after that in --revoke.`,
 			if err != nil {
 				return err
 			}
-			p.warnIncomplete(&r, out)
+			p.warnIncomplete(out)
 			p.printRestored(out, r.DataDir, r.Copy)
 			p.printLiveState(&out.LiveState)
 			p.printAccess(out)
@@ -226,15 +227,11 @@ revoked. Name the identities that you have revoked after that in --revoke.`,
 	return cmd
 }
 
-// warnIncomplete names the damaged files of an archive that were skipped. It also
-// warns if the archive ends before the moment in --to.
-func (p *program) warnIncomplete(r *restore.Options, out *restore.Restored) {
+// warnIncomplete names what may be missing, and the damaged files of an archive that were skipped.
+func (p *program) warnIncomplete(out *restore.Restored) {
 	p.warn(out.Warnings)
 	for _, err := range out.Damaged {
 		fmt.Fprintf(p.stderr, "doozerd: %v; skipped, because this state does not need it\n", err)
-	}
-	if r.Time.Truncate(time.Second).After(out.Until) { // a time in seconds includes the rest of the second
-		fmt.Fprintf(p.stderr, "doozerd: %s ends at %s: changes between then and --to are missing\n", r.From, formatTime(out.Until))
 	}
 }
 
@@ -284,6 +281,7 @@ func (p *program) printLiveState(l *restore.LiveState) {
 func (p *program) printAccess(r *restore.Restored) {
 	if len(r.Revoked) > 0 {
 		fmt.Fprintf(p.stdout, "\nThese were revoked after --to, and stay revoked:\n  %s\n", strings.Join(r.Revoked, "\n  "))
+		fmt.Fprintf(p.stdout, "To give an identity its old rule back, run this after the start:\n  doozer revert %s/NAME --to %d\n", access.Dir, r.Unrevoked)
 	}
 	if len(r.Identities) > 0 {
 		fmt.Fprintf(p.stdout, `

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/backup/archive"
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/sequence"
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/doozertest"
@@ -44,14 +45,17 @@ func TestRestoreToEarlierMoment(t *testing.T) {
 		"rotated":  "cert   b\ncert   c\nread   /a\n",
 		"expiring": "cert   d\n",
 		"same":     "# a comment\ncert e\n",
+		"demoted":  "cert g\nadmin\n",
 	}
 	after := map[string]string{"rotated": "cert c\ncert new\nadmin\n", "expiring": "cert d" + expiry + "\n", "intruder": "cert f\nadmin\n"}
+	after["demoted"] = "cert g\nread /**\nexcept /a\n"
 	want := map[string]string{
 		access.Dir + "/rotated":  "cert   c\nread   /a\n",
 		access.Dir + "/expiring": "cert   d" + expiry + "\n",
+		access.Dir + "/demoted":  "cert   g\nread   /**\nexcept /a\n",
 		access.Dir + "/same":     before["same"],
 	}
-	wantRevoked := []string{"cert b of rotated", "cert d of expiring, after 2040-01-01T00:00:00Z", "gone"}
+	wantRevoked := []string{"demoted: access to /a", "demoted: admin", "expiring: cert d after 2040-01-01T00:00:00Z", "gone", "rotated: cert b"}
 
 	dir := t.TempDir()
 	lastBackup := t.TempDir()
@@ -123,6 +127,13 @@ func TestRestoreToEarlierMoment(t *testing.T) {
 		t.Errorf("a copy for inspection: %+v, %v; want all rules of its moment", look, err)
 	}
 
+	for _, from := range []string{dir, backup} {
+		_, err := restore.FromBackup(t.Context(), restore.Options{From: from, Time: moment.Add(time.Hour), DataDir: t.TempDir()})
+		if err == nil || !strings.Contains(err.Error(), "omit --to") {
+			t.Errorf("a time after the end of %s: %v, want a refusal", from, err)
+		}
+	}
+
 	_, verifyErr := restore.VerifyArchive(withHole)
 	_, restoreErr := restore.FromBackup(t.Context(), restore.Options{From: withHole, DataDir: t.TempDir()})
 	_, timeErr := restore.FromBackup(t.Context(), restore.Options{From: withHole, Time: moment.Add(time.Hour), DataDir: t.TempDir()})
@@ -130,5 +141,61 @@ func TestRestoreToEarlierMoment(t *testing.T) {
 		if want := fmt.Sprint("--to ", rev); err == nil || !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("with a hole: %v, want an error that names %s", err, want)
 		}
+	}
+}
+
+// TestSecondRestore restores Monday by mistake, works on, and then restores Wednesday.
+func TestSecondRestore(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	var wednesday int64
+	doozertest.Run(t, doozertest.Options{Nodes: 1, Keys: true}, func(t *testing.T, c *doozertest.Cluster) {
+		db := c.Client()
+		// day writes rules, and deletes those without a text.
+		day := func(rules map[string]string) (rev int64) {
+			stop := startArchiver(t, &archive.Archiver{DB: db, Dir: dir, Every: time.Hour})
+			for name, text := range rules {
+				op := client.SetOp(access.Dir+"/"+name, []byte(text))
+				if text == "" {
+					op = client.DelOp(op.Path)
+				}
+				var err error
+				rev, err = db.Txn(t.Context(), client.Txn{Do: []client.Op{op}})
+				must(t, err)
+			}
+			simtime.Sleep(settle)
+			must(t, stop())
+			time.Sleep(time.Hour)
+			return rev
+		}
+		day(map[string]string{"back": "cert a\n"})
+		monday := day(map[string]string{
+			"back": "", "rotated": "cert b\nread /a\n", "lost": "cert c\n", "fired": "cert d\n", "demoted": "cert e\ncert f\nwrite /a\n",
+		})
+		wednesday = day(map[string]string{
+			"back": "cert a\n", "rotated": "cert g\nread /b\n", "new": "cert h\n", "again": "cert i\nread /a\n", "brief": "cert j\n",
+		})
+		day(map[string]string{"brief": ""})
+
+		n := c.Nodes()[0]
+		n.Stop()
+		must(t, os.RemoveAll(n.Dir()))
+		_, err := restore.FromBackup(t.Context(), restore.Options{From: dir, Rev: monday, DataDir: n.Dir(), Revoke: []string{"lost"}})
+		must(t, err)
+		n.Restart()
+		n.WaitReady()
+		day(map[string]string{"again": "cert k\n", "fired": ""})
+		day(map[string]string{"demoted": "cert e\nread /a\n"})
+	})
+
+	o := restore.Options{From: dir, Rev: wednesday, DataDir: t.TempDir()}
+	r, err := restore.FromBackup(t.Context(), o)
+	must(t, err)
+	want := []string{"brief", "demoted: cert f", "demoted: write /a", "fired", "lost"}
+	if !slices.Equal(r.Revoked, want) || r.Warnings != nil {
+		t.Errorf("revoked %q with the warnings %q, want %q", r.Revoked, r.Warnings, want)
+	}
+	if want := []string{"again", "back", "demoted", "new", "rotated"}; !slices.Equal(r.Identities, want) {
+		t.Errorf("kept %q, want %q", r.Identities, want)
 	}
 }

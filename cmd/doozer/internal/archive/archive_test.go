@@ -17,6 +17,7 @@ import (
 	"github.com/doozer-store/doozer/backup/archive"
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/bulk"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/files"
 	"github.com/doozer-store/doozer/internal/testutil/output"
@@ -301,4 +302,10 @@ func (a *archiving) treeAt(rev int64) string {
 		fmt.Fprintf(&out, treeLine, f.Path, f.Rev, f.Time.UnixNano(), f.Author, f.Message, sha256.Sum256(f.Value))
 	}
 	return out.String()
+}
+
+// Users of other programs write 6m for six months.
+func TestKeepBelowEvery(t *testing.T) {
+	step := clitest.Step{Line: "archive " + t.TempDir() + " --keep 6m", Status: cli.StatusUsage, Stderr: `(?s).*shorter than --every 6h.*--keep 180d.*`}
+	step.Check(t, clitest.Of(Register), "127.0.0.1:1")
 }

@@ -1,0 +1,247 @@
+package restore
+
+// This file keeps a restore to an earlier moment from giving back access that was revoked since.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/doozer-store/doozer/backup"
+	"github.com/doozer-store/doozer/backup/archive"
+	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/store"
+)
+
+// ruleLog has the known versions of the access rules in one timeline, by identity and in the order
+// of their revs.
+type ruleLog map[string][]ruleVersion
+
+type ruleVersion struct {
+	rev, time int64
+	exists    bool
+	text      string
+}
+
+// add records a change of any file. Changes may come in any order, and repeat.
+func (log ruleLog) add(rev, time int64, op store.Op) {
+	name, ok := strings.CutPrefix(op.Path, rulePrefix)
+	if !ok {
+		return
+	}
+	i, known := slices.BinarySearchFunc(log[name], rev, func(v ruleVersion, rev int64) int { return cmp.Compare(v.rev, rev) })
+	if !known {
+		log[name] = slices.Insert(log[name], i, ruleVersion{rev, time, !op.Del, string(op.Value)})
+	}
+}
+
+// visit is a function for store.Restore.Visit.
+func (log ruleLog) visit(e *store.Event) {
+	log.add(e.Rev, e.Time, store.Op{Path: e.Path(), Value: e.Value(), Del: e.Del()})
+}
+
+// last returns the newest version of a rule. Without any, the rule does not exist.
+func (log ruleLog) last(name string) (v ruleVersion) {
+	if versions := log[name]; len(versions) > 0 {
+		v = versions[len(versions)-1]
+	}
+	return v
+}
+
+// parse returns the rule in v. One that is deleted or invalid admits nobody.
+func (v ruleVersion) parse(name string) *access.Rule {
+	rule, err := access.Parse(name, v.text)
+	if err != nil {
+		return &access.Rule{Name: name}
+	}
+	return rule
+}
+
+// laterRules is what a backup or an archive knows about the rules after the restored moment.
+type laterRules struct {
+	// own is the timeline of that moment. Whatever it lacks at its end was revoked.
+	own ruleLog
+	// others are the timelines of later restores. They may have started before that moment, so
+	// they can lack what nobody has revoked. Only their changes count.
+	others []ruleLog
+	// warnings name the places where a revocation may be missed.
+	warnings []string
+}
+
+// laterRulesOf reads the rules of an archive, from the timeline of the backup start on.
+func laterRulesOf(ctx context.Context, d *archive.Dir, start archive.Backup) (*laterRules, error) {
+	l := new(laterRules)
+	for _, t := range d.Timelines() {
+		if t.End < start.Rev {
+			continue
+		}
+		log, err := l.read(ctx, d, t)
+		if err != nil {
+			return nil, err
+		}
+		if l.own == nil {
+			l.own = log
+		} else {
+			l.others = append(l.others, log)
+		}
+	}
+	return l, nil
+}
+
+// read returns the rules in the newest intact backup of a timeline, with all later changes, even
+// those behind a hole. For another timeline than l.own, it begins with the oldest backup.
+func (l *laterRules) read(ctx context.Context, d *archive.Dir, t archive.Timeline) (ruleLog, error) {
+	newestFirst := slices.Clone(t.Backups)
+	slices.Reverse(newestFirst)
+	log, newest, err := l.readFirstIntact(ctx, newestFirst)
+	if err != nil {
+		return nil, err
+	}
+	from := newest
+	if l.own != nil {
+		early := log
+		if t.Backups[0].Path != newest.Path {
+			if early, from, err = l.readFirstIntact(ctx, t.Backups); err != nil {
+				return nil, err
+			}
+		}
+		for name, versions := range early {
+			if log[name] == nil { // the deletion has left the history
+				log.add(newest.Rev, newest.Time.UnixNano(), store.Op{Path: rulePrefix + name, Del: true})
+			}
+			for _, v := range versions {
+				log.add(v.rev, v.time, store.Op{Path: rulePrefix + name, Value: []byte(v.text), Del: !v.exists})
+			}
+		}
+		if from.Oldest > from.restoredAt {
+			l.warn(fmt.Errorf("the archive lacks the history between an earlier restore and %s", from.Path))
+		}
+	}
+	for c, err := range d.ChangesBetween(from.Rev, t.End) {
+		if err != nil {
+			l.warn(err)
+		}
+		for _, op := range c.Command.Ops {
+			log.add(c.Rev, c.Time, op)
+		}
+	}
+	return log, nil
+}
+
+// intactBackup is a backup that has been read.
+type intactBackup struct {
+	archive.Backup
+	restoredAt int64 // the rev at which its timeline has begun
+}
+
+// readFirstIntact returns the rules in the first of backups that is intact, or none if all are damaged.
+func (l *laterRules) readFirstIntact(ctx context.Context, backups []archive.Backup) (ruleLog, intactBackup, error) {
+	for _, b := range backups {
+		log, found := ruleLog{}, intactBackup{Backup: b}
+		visit := func(e *store.Event) {
+			log.visit(e)
+			if e.Path() == archive.EpochFile {
+				found.restoredAt = max(found.restoredAt, e.Rev)
+			}
+		}
+		_, err := salvageFile(ctx, b.Path, "", &store.Restore{SameRevs: true, Visit: visit, Omit: func(string) bool { return true }})
+		if !errors.Is(err, backup.ErrDamaged) {
+			return log, found, err
+		}
+		l.warn(fmt.Errorf("%s: %w", b.Path, err))
+	}
+	return ruleLog{}, intactBackup{Backup: backups[0]}, nil
+}
+
+func (l *laterRules) warn(err error) {
+	if text := err.Error() + "; a revocation in it may be missed"; !slices.Contains(l.warnings, text) {
+		l.warnings = append(l.warnings, text)
+	}
+}
+
+// revokeAgain removes the identities, credentials and rights from st that were revoked after moment,
+// and returns their descriptions. It adds none, because an intruder may have made them.
+func (l *laterRules) revokeAgain(st *store.Store, node string, moment time.Time) (revoked []string, err error) {
+	var ops []store.Op
+	st.Each(rulePrefix+"**", func(e *store.Event) {
+		name := strings.TrimPrefix(e.Path(), rulePrefix)
+		if l.wasDeleted(name, moment) {
+			ops = append(ops, store.Op{Path: e.Path(), Del: true})
+			revoked = append(revoked, name)
+			return
+		}
+		rule := ruleVersion{text: string(e.Value())}.parse(name)
+		if changes := l.narrow(rule, moment); changes != nil {
+			ops = append(ops, store.Op{Path: e.Path(), Value: []byte(rule.Text())})
+			revoked = append(revoked, changes...)
+		}
+	})
+	for _, op := range ops {
+		if err := revoke(st, node, op); err != nil {
+			return nil, err
+		}
+	}
+	return revoked, nil
+}
+
+// wasDeleted reports whether a timeline has deleted a rule after moment, and ends without it.
+func (l *laterRules) wasDeleted(name string, moment time.Time) bool {
+	return !l.own.last(name).exists || slices.ContainsFunc(l.others, func(log ruleLog) bool {
+		last := log.last(name)
+		return !last.exists && last.time > moment.UnixNano()
+	})
+}
+
+// narrow takes from rule what was revoked after moment, and describes that.
+func (l *laterRules) narrow(rule *access.Rule, moment time.Time) []string {
+	last := l.own.last(rule.Name).parse(rule.Name)
+	changes := append(narrowProofs(rule, rule, last), rule.Narrow(last)...)
+	for _, log := range l.others {
+		versions := log[rule.Name]
+		last := log.last(rule.Name).parse(rule.Name)
+		for i := 1; i < len(versions); i++ {
+			if versions[i].time <= moment.UnixNano() || !versions[i-1].exists {
+				continue
+			}
+			before := versions[i-1].parse(rule.Name)
+			changes = append(changes, narrowProofs(rule, before, last)...)
+			before.Narrow(rule) // only the rights that both have can be lost
+			if before.Narrow(last) != nil {
+				changes = append(changes, rule.Narrow(last)...)
+			}
+		}
+	}
+	for i, what := range changes {
+		changes[i] = rule.Name + ": " + what
+	}
+	return changes
+}
+
+// narrowProofs makes each credential that rule shares with before end no later than it does in
+// last, and describes those that it has changed.
+func narrowProofs(rule, before, last *access.Rule) (changes []string) {
+	until := map[string]time.Time{}
+	maps.Copy(until, rule.Until)
+	var kept []string
+	for _, proof := range rule.Proofs {
+		shared := slices.Contains(before.Proofs, proof)
+		if shared && !slices.Contains(last.Proofs, proof) {
+			changes = append(changes, proof)
+			continue
+		}
+		kept = append(kept, proof)
+		end, expires := until[proof]
+		if sooner, ok := last.Until[proof]; ok && shared && (!expires || sooner.Before(end)) {
+			until[proof] = sooner
+			changes = append(changes, proof+" after "+sooner.Format(time.RFC3339))
+		}
+	}
+	rule.Proofs = kept
+	rule.Until = until
+	return changes
+}
