@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"regexp"
+	"strconv"
 	"strings"
 )
 
@@ -16,7 +18,7 @@ const (
 	// maxRounds limits the rounds of all loops and the calls of templates together. That many
 	// take a few seconds.
 	maxRounds = 10_000_000
-	// maxBytes limits the result, and each value that a number can enlarge.
+	// maxBytes limits the result, and each value that a number or a loop can enlarge.
 	maxBytes = 64 << 20
 	// maxReads limits the different paths and globs. A node accepts no more watches.
 	maxReads = 100_000
@@ -34,7 +36,7 @@ const (
 	bytesPerFile = 512
 )
 
-const limitHint = "check the numbers that the template uses"
+const limitHint = "check the template's loops, and the numbers that it uses"
 
 var (
 	errTooLarge      = fmt.Errorf("the result would exceed %d MiB: %s", maxBytes>>20, limitHint)
@@ -105,6 +107,9 @@ func spaceAfter(space int, v any) int {
 	case []int, []string:
 		space -= header * reflect.ValueOf(v).Len()
 	case []any:
+		if end, ok := endOf(v); ok {
+			return space - end.size
+		}
 		for _, element := range v {
 			space = spaceAfter(space, element)
 		}
@@ -114,6 +119,38 @@ func spaceAfter(space int, v any) int {
 		}
 	}
 	return space
+}
+
+// checkSize fails if values would exceed maxBytes together, once encode has converted their text.
+// It tries long strings in pieces, so that a refusal needs little memory.
+func checkSize(encode func(string) string, values ...any) error {
+	const piece = 1 << 20
+	space := maxBytes
+	for _, v := range values {
+		text, _ := v.(string)
+		if len(text) < piece {
+			space = spaceAfter(space, v)
+			continue
+		}
+		for i := 0; i < len(text) && space >= 0; i += piece {
+			space -= len(encode(text[i:min(i+piece, len(text))]))
+		}
+	}
+	if space < 0 {
+		return errTooLarge
+	}
+	return nil
+}
+
+// verbatim is the encoding of checkSize for text that stays as it is.
+func verbatim(text string) string { return text }
+
+// escape returns encode(text), unless that is too large.
+func escape(encode func(string) string, text string) (string, error) {
+	if err := checkSize(encode, text); err != nil {
+		return "", err
+	}
+	return encode(text), nil
 }
 
 // fits reports whether count copies of a text are within maxBytes.
@@ -151,6 +188,34 @@ func replaceAll(old, replacement, text string) (string, error) {
 		return "", errTooLarge
 	}
 	return strings.ReplaceAll(text, old, replacement), nil
+}
+
+func regexReplaceAll(pattern, text, replacement string) (string, error) {
+	re, err := regexp.Compile(pattern)
+	if err != nil {
+		return "", err
+	}
+	groups := strings.Count(replacement, "$") // none is longer than the match
+	space := maxBytes
+	rest := re.ReplaceAllStringFunc(text, func(match string) string {
+		space = max(space-len(replacement)-groups*len(match), -1)
+		return ""
+	})
+	if space < len(rest) {
+		return "", errTooLarge
+	}
+	return re.ReplaceAllString(text, replacement), nil
+}
+
+// limitJSON adapts the library's toRawJson or toPrettyJson.
+func limitJSON(function any) func(any) (string, error) {
+	encode := function.(func(any) (string, error))
+	return func(v any) (string, error) {
+		if err := checkSize(strconv.Quote, v); err != nil {
+			return "", err
+		}
+		return encode(v)
+	}
 }
 
 func nindent(spaces int, text string) (string, error) {

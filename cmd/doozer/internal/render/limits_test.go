@@ -27,6 +27,32 @@ func TestLargeNumbersFail(t *testing.T) {
 	}
 }
 
+// A loop or a recursive template can repeat each of these steps. It must fail before it has made
+// its result, and without an assignment.
+func TestEnlargedValuesFail(t *testing.T) {
+	for _, c := range []struct{ char, step string }{
+		{"a", `printf "%s%s" $s $s`},
+		{"a", `printf "%[1]s%[1]s" $s`},
+		{`\`, `printf "%q" $s`},
+		{"a", `print $s $s`},
+		{"a", `toString (list $s $s)`},
+		{"a", `join "" (list $s $s)`},
+		{"a", `concat (list $s) (list $s)`},
+		{"'", `shellQuote $s`},
+		{"<", `html $s`},
+		{"a", `b64enc $s`},
+		{`\`, `quote $s`},
+		{`\`, `toJson $s`},
+		{"a", `toPrettyJson (list $s $s)`},
+		{"a", `regexReplaceAll "a" "aa" $s`},
+	} {
+		_, err := evaluate(t, fmt.Sprintf(`{{$s := repeat %d %q}}{{%s | len}}`, 50<<20, c.char, c.step))
+		if !errors.Is(err, errTooLarge) {
+			t.Errorf("%s: error %v, want that of the limit", c.step, err)
+		}
+	}
+}
+
 // A template that prints nothing must stop too, at the limit and when its context is done.
 func TestSilentLoopsStop(t *testing.T) {
 	for _, text := range []string{
