@@ -1,0 +1,117 @@
+package environ
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/sys/cachefile"
+)
+
+// cache is the file of --cache. Unlike that of client.Follow, it has the last variables with which
+// the program has settled, not the latest. Without a path it does nothing.
+type cache struct {
+	path string
+	name string // tells the directories from others
+	warn func(string)
+
+	mu       sync.Mutex // guards the fields below
+	file     cachefile.File
+	good     variables // nil until the program has settled, or the file was read
+	isSaved  bool      // the file has good
+	isDenied bool      // the store's last word was a denial, so there must be no file
+}
+
+// savedVariables is the content of the file. A value need not be UTF-8.
+type savedVariables struct {
+	cachefile.Header
+	Variables map[string][]byte `json:"variables"`
+}
+
+// bind makes db the store to which the file belongs.
+func (c *cache) bind(db *client.Client) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.file = cachefile.New(c.path, c.name, db)
+}
+
+// load returns the variables in the file, or nil if it has none for db. It fails if the file
+// could never be written, or has another purpose.
+func (c *cache) load(db *client.Client) (variables, error) {
+	if err := unix.Access(filepath.Dir(c.path), unix.W_OK); err != nil {
+		return nil, fmt.Errorf("--cache: can't write in %s: %w", filepath.Dir(c.path), err)
+	}
+	c.bind(db)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.good = nil
+	c.isSaved = false
+	var saved savedVariables
+	switch err := c.file.Read(&saved); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, nil
+	case errors.Is(err, cachefile.ErrDamaged), errors.Is(err, cachefile.ErrForeign):
+		c.warn("--cache is not used: " + err.Error())
+		return nil, nil
+	case err != nil:
+		return nil, fmt.Errorf("--cache: %w", err)
+	}
+	c.good = variables{}
+	for name, value := range saved.Variables {
+		c.good[name] = string(value)
+	}
+	c.isSaved = true
+	return c.good, nil
+}
+
+// keep records variables with which the program has settled.
+func (c *cache) keep(good variables) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.isSaved = c.isSaved && good.equal(c.good)
+	c.good = good
+	c.save()
+}
+
+// deny deletes the file, which would otherwise serve the denied key during the next outage.
+func (c *cache) deny() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.isDenied = true
+	c.isSaved = false
+	if err := c.file.Remove(); err != nil {
+		c.warn("can't delete --cache: " + err.Error())
+	}
+}
+
+// allow ends a denial.
+func (c *cache) allow() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.isDenied {
+		c.isDenied = false
+		c.save()
+	}
+}
+
+// save brings the file up to date. The program keeps running if that fails.
+func (c *cache) save() {
+	if c.isSaved || c.isDenied || c.good == nil {
+		return
+	}
+	saved := savedVariables{Header: cachefile.Header{Saved: time.Now()}, Variables: map[string][]byte{}}
+	for name, value := range c.good {
+		saved.Variables[name] = []byte(value)
+	}
+	err := c.file.Write(&saved)
+	c.isSaved = err == nil
+	if err != nil {
+		c.warn("can't write --cache: " + err.Error())
+	}
+}
