@@ -91,7 +91,7 @@ func TestRevertSettings(t *testing.T) {
 			{Line: "revert '/**'" + good, Stderr: ".*omitted /ctl/access/web and 1 more: .*the other files are the same.*"},
 			{Line: "set /db/host h9 -a web.key"},
 			{Line: "revert /ctl/access/web -a web.key" + good, Status: cli.StatusError, Stderr: ".*denied.*"},
-			{Line: "revert /ctl/access/web --dry-run" + good, Stdout: "set /ctl/access/web\n"},
+			{Line: "revert /ctl/access/web --dry-run" + good, Stdout: "set /ctl/access/web\n", Stderr: discarded},
 			{Line: "revert /ctl/access/web" + good},
 			{Line: "set /db/host h9 -a web.key", Status: cli.StatusError},
 			{Line: "revert /ctl/access/web" + good, Stderr: ".*the files are the same.*"},

@@ -27,10 +27,10 @@ var fullArgs = map[string]string{
 	"del": "-r /t/ann", "cp": "-r /t/ann /t/bob", "mv": "/t/ann /old/ann", "forget": "/t/ann",
 	"revert": "/t/ann --to REV", "undo": "REV --only /t/ann --overwrite",
 	"apply": "in/ann /t/ann --yes", "load": "dump --under /t/ann --overwrite",
-	"backup": "out/backup", "archive": "archive", "render": "--once template out/conf",
+	"backup": "out/backup", "archive": "archive", "render": "--once template out/conf", "exec": "/t/ann --once -- true",
 
 	"lock": "db/ann -- true", "locks": "db/ann", "elect": "db/ann -- true", "run": "-n 1 db/ann -- true",
-	"once": "--every 1h ann -- true", "barrier": "-n 1 ann", "sequence": "ann", "ring": "ann rm n1",
+	"once": "--every 1h ann -- true", "barrier": "-n 1 ann", "sequence": "ann",
 	"flag get": "ann", "flag set": "ann off", "flag rm": "ann",
 	"registry join": "ann h:1 -- true", "registry ls": "ann",
 	"queue put": "ann job", "queue peek": "ann", "queue stats": "ann", "queue ls": "ann",
@@ -43,8 +43,23 @@ var fullArgs = map[string]string{
 	"firedrill": "none", "completion": "bash", "man": "out/man",
 }
 
-// TestEmptyVariable empties each flag and argument of each verb in turn, and the last name of each
-// path. A flag must be refused. An argument must harm no file that the full line spares.
+// actionArgs has, in place of fullArgs, a line for each action of the verbs that take one as an argument.
+var actionArgs = map[string][]string{"ring": {
+	"cy new n1 h:1", "ann add n4 h:4", "ann rm n3", "ann addr n1 h:9", "ann weight n1 2", "ann drain n1", "ann up n2", "ann down n1",
+	"ann take n3 0", "ann balance", "ann who key", "ann plan take n3 0", "ann stats", "ann show",
+}}
+
+// linesOf returns the arguments of all full lines of a verb.
+func linesOf(verb string) []string {
+	if lines := actionArgs[verb]; lines != nil {
+		return lines
+	}
+	return []string{fullArgs[verb]}
+}
+
+// TestEmptyVariable empties each flag and argument of each verb and action in turn, and the last
+// name of each path. A flag must be refused, and so must an argument of an action that changes a
+// ring. Other arguments must harm no file that the full line spares.
 func TestEmptyVariable(t *testing.T) {
 	// Some verbs handle signals, and the first handler of a process must not begin in simulated time.
 	_, stop := signal.NotifyContext(t.Context(), syscall.SIGHUP)
@@ -52,12 +67,12 @@ func TestEmptyVariable(t *testing.T) {
 	verbs := allVerbs()
 	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
 		s := scene{t, n}
-		for _, line := range []string{"ring ann new", "ring ann add n1 h:1", "sequence ann", "redis init -g ann"} {
+		for _, line := range []string{"sequence ann", "redis init -g ann"} {
 			s.run("%s", line)
 		}
 		for _, name := range slices.Sorted(maps.Keys(verbs)) {
 			verb := strings.Fields(name)
-			args := strings.Fields(fullArgs[name])
+			args := strings.Fields(linesOf(name)[0])
 			for _, flag := range valueFlags(verbs[name]) {
 				line := slices.Concat(verb, []string{flag, ""}, args)
 				got := n.Do("", withRev(line, 1)...)
@@ -65,29 +80,44 @@ func TestEmptyVariable(t *testing.T) {
 					t.Errorf("%q: status %d, %q; want a usage error about %s", line, got.Status, &got.Stderr, flag)
 				}
 			}
-			for i, arg := range args {
-				if strings.HasPrefix(arg, "-") {
-					continue
-				}
-				for _, short := range slices.Compact([]string{"", arg[:strings.LastIndexByte(arg, '/')+1]}) {
-					line := slices.Concat(verb, args[:i], []string{short}, args[i+1:])
-					harmed := s.harm(line)
-					if len(harmed) == 0 {
-						continue
-					}
-					meant := s.harm(slices.Concat(verb, args))
-					if slices.ContainsFunc(harmed, func(file string) bool { return !slices.Contains(meant, file) }) {
-						t.Errorf("%q harms %q, but the full line only %q", line, harmed, meant)
-					}
-				}
+			for _, full := range linesOf(name) {
+				s.emptyEachArg(verb, strings.Fields(full))
+			}
+		}
+		refusal := n.Do("", "ring", "ann", "?").Stderr.String()
+		_, actions, _ := strings.Cut(strings.Split(refusal, "\n")[0], "use one of ")
+		for action := range strings.SplitSeq(actions, ", ") {
+			if !slices.ContainsFunc(actionArgs["ring"], func(line string) bool { return strings.Fields(line)[1] == action }) {
+				t.Errorf("actionArgs lacks ring's action %q", action)
 			}
 		}
 	})
 	for name, cmd := range verbs {
 		words := strings.Fields(cmd.Use)
 		takesArgs := len(words) > 1 && !strings.HasPrefix(strings.Trim(words[1], "["), "--") && !cmd.HasSubCommands()
-		if takesArgs && fullArgs[name] == "" {
+		if takesArgs && linesOf(name)[0] == "" {
 			t.Errorf("fullArgs lacks %s", name)
+		}
+	}
+}
+
+// emptyEachArg checks the lines that lack one of args, or the last name of its path.
+func (s scene) emptyEachArg(verb, args []string) {
+	for i, arg := range args {
+		if strings.HasPrefix(arg, "-") {
+			continue
+		}
+		for _, short := range slices.Compact([]string{"", arg[:strings.LastIndexByte(arg, '/')+1]}) {
+			line := slices.Concat(verb, args[:i], []string{short}, args[i+1:])
+			harmed := s.harm(line)
+			if len(harmed) == 0 {
+				continue
+			}
+			meant := s.harm(slices.Concat(verb, args))
+			unmeant := func(file string) bool { return file == "/ring/ann" || !slices.Contains(meant, file) } // a ring has all its members
+			if slices.ContainsFunc(harmed, unmeant) {
+				s.Errorf("%q harms %q, but the full line only %q", line, harmed, meant)
+			}
 		}
 	}
 }
@@ -112,6 +142,10 @@ func withRev(line []string, rev int64) []string {
 	return line
 }
 
+// movingRing is a ring of slots, two of which are moving to n3.
+const movingRing = `{"v":1, "algo":"slots", "parts":6, "slots":{"n1":"0-2", "n2":"3-5"}, "next":{"n3":"0,3"},
+	"nodes":{"n1":{"addr":"h:1"}, "n2":{"addr":"h:2"}, "n3":{"addr":"h:3", "state":"joining"}}}`
+
 // harm runs a line among some tenants. It returns the files, also local ones, that have lost their
 // value or their past.
 func (s scene) harm(line []string) (files []string) {
@@ -124,6 +158,7 @@ func (s scene) harm(line []string) (files []string) {
 	}
 	s.Write(s.T, "/ctl/access/ann", "read /ann\n")
 	s.Write(s.T, "/ctl/access/bob", "read /bob\n")
+	s.Write(s.T, "/ring/ann", movingRing)
 	var revs []int64
 	for range 2 {
 		value := []byte(s.run("rev"))
@@ -179,7 +214,7 @@ func TestRefusalShowsTheLine(t *testing.T) {
 			"set /app/a", "set /app/a --file -", fmt.Sprint("set /app/a --file /dev/fd/", r.Fd()), "add /app/b", "queue put mail",
 			"del -r /app/ -m 'a reason'", "mv /app/ /moved", "revert /app/ --to 10", "revert / --to 10", "undo REV --only=/app/",
 			"apply in /app/ --yes", "apply in/ /app --yes", "forget /app/", "forget /", "forget /**", "forget / --yes",
-			"forget /** --yes",
+			"forget /** --yes", "set /app/a @in/new", "add /app/b @in/new -m why",
 		} {
 			n.Do("", "del", "-r", "/app")
 			rev := n.Write(t, "/app/a", "1")

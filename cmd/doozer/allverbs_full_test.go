@@ -289,7 +289,7 @@ func TestFullStore(t *testing.T) {
 		}},
 		{verbs: "barrier", what: "it opens", play: func(s scene) {
 			a, b := s.session(s.DB), s.session(s.DB)
-			s.Write(s.T, store.LimitsFile, fmt.Sprint("/barrier ", 2048+store.DirSize("/barrier/x"))) // room for two files
+			s.Write(s.T, store.LimitsFile, fmt.Sprint("/barrier ", 2048+store.DirSize("/barrier/x"), "B")) // room for two files
 			passed := s.start(func(ctx context.Context) error { return barrier.Wait(ctx, a, "x", 2) })
 			s.must(barrier.Wait(s.Context(), b, "x", 2))
 			passed()
@@ -302,12 +302,13 @@ func TestFullStore(t *testing.T) {
 			s.run("check")
 		}},
 	}, map[string]string{
-		"it writes nothing":            readingVerbs + ", archive, dump, locks, render, status, wait, watch, access ls, registry ls",
-		"it adds a file":               "add, queue put",
-		"it writes as set does":        "edit",
-		"it writes only below /ctl":    "access apply, cluster cancel, cluster level, cluster remove, cluster swap, forget",
-		"it does not use this cluster": localVerbs,
-		"it needs Redis":               redisVerbs,
+		"it writes nothing":               readingVerbs + ", archive, dump, locks, render, status, wait, watch, access ls, registry ls",
+		"its own tests have a full store": "exec",
+		"it adds a file":                  "add, queue put",
+		"it writes as set does":           "edit",
+		"it writes only below /ctl":       "access apply, cluster cancel, cluster level, cluster remove, cluster swap, forget",
+		"it does not use this cluster":    localVerbs,
+		"it needs Redis":                  redisVerbs,
 	})
 }
 

@@ -107,6 +107,7 @@ func TestNothingStale(t *testing.T) {
 		"it reads the current state once": readingVerbs + ", backup, check",
 		"it changes the current state once": "add, apply, cp, del, edit, forget, mv, revert, touch, txn, undo, queue delete, " +
 			"access apply, access rm, cluster cancel, cluster level, cluster remove, cluster size, cluster swap",
+		"its own tests have a holder that dies":     "exec",
 		"it waits as render does":                   "wait",
 		"the tests of package flags have dead ones": "flag set, flag rm",
 		"it does not use this cluster":              localVerbs,

@@ -7,8 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/format/etcdfile"
 	"github.com/doozer-store/doozer/server/access"
 )
 
@@ -39,5 +42,28 @@ func TestTemplateThatMissesEtcdKeys(t *testing.T) {
 		name := filepath.Join(t.TempDir(), "t")
 		scene{t, n}.must(os.WriteFile(name, []byte(`{{range find "/etcd/*/addr"}}{{end}}`), 0o600))
 		clitest.Step{Line: "render --once " + name + " " + name + ".out", Stderr: `.*want '/etcd/\*/addr='.*`}.On(t, n)
+	})
+}
+
+// No command that keeps a value turns a key with a lease into one that never expires.
+func TestKeysKeepTheirLease(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		n.Write(t, "/etcd/app/limit=", "10")
+		n.Write(t, "/plain/leader=", "b")
+		_, err := n.DB.Set(t.Context(), "/etcd/app/leader=", []byte("a"), client.Message(etcdfile.LeaseMessage("ann", etcdfile.Meta{Lease: 7})))
+		scene{t, n}.must(err)
+		rev := currentRev(t, n.DB)
+		for _, line := range []string{
+			"cp /etcd/app/leader= /etcd/b=", "cp /plain/leader= /etcd/app/leader=", "mv /etcd/app/leader= /etcd/b=", "mv /etcd/app /etcd/new",
+			"touch /etcd/app/leader=", "edit /etcd/app/leader=",
+		} {
+			clitest.Step{Line: line, Status: cli.StatusError, Stderr: ".*/etcd/app/leader= is an etcd key with a lease.*"}.On(t, n)
+		}
+		clitest.Step{Line: "cp -r /plain /etcd/app", Stderr: ".*omitted 1 file.*"}.On(t, n)
+		if currentRev(t, n.DB) != rev {
+			t.Error("a file was written")
+		}
+		clitest.Step{Line: "cp -r /etcd/app /etcd/copy", Stderr: ".*omitted 1 file.*"}.On(t, n)
+		clitest.Step{Line: "ls /etcd/copy", Stdout: "limit=\n"}.On(t, n)
 	})
 }

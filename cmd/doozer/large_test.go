@@ -3,13 +3,11 @@ package main
 import (
 	"fmt"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
-	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
 // dumpOf returns a dump of count files in dir.
@@ -63,13 +61,13 @@ func TestLargeChanges(t *testing.T) {
 			}
 			small := n.Write(t, "/small/file", "x")
 			run(clitest.Step{Line: "del -r /small", Stderr: fmt.Sprintf(".*deleted 1 file; .* undo %d\n", small+1)}, 1, 1)
-			run(clitest.Step{Line: "load -", Stdin: dumpOf("/d/a", manyFiles, "x")}, manyFiles, 22)
-			run(clitest.Step{Line: "cp -r /d/a /d/b"}, manyFiles, 22)
+			run(clitest.Step{Line: "load -", Stdin: dumpOf("/d/a", manyFiles, "x")}, manyFiles, 26)
+			run(clitest.Step{Line: "cp -r /d/a /d/b"}, manyFiles, 26)
 			good := currentRev(t, n.DB)
-			run(clitest.Step{Line: "mv /d/b /d/c"}, 2*manyFiles, 44)
+			run(clitest.Step{Line: "mv /d/b /d/c"}, 2*manyFiles, 52)
 			deleted := fmt.Sprintf(".*deleted %d files; .* undo %d(-\\d+)?\n", 2*manyFiles, currentRev(t, n.DB)+1)
-			run(clitest.Step{Line: "del -r /d", Stderr: deleted}, 2*manyFiles, 44)
-			run(clitest.Step{Line: fmt.Sprint("revert '/d/**' --to ", good), Stderr: ".*"}, 2*manyFiles, 44)
+			run(clitest.Step{Line: "del -r /d", Stderr: deleted}, 2*manyFiles, 52)
+			run(clitest.Step{Line: fmt.Sprint("revert '/d/**' --to ", good), Stderr: ".*"}, 2*manyFiles, 52)
 			clitest.Step{Line: fmt.Sprint("diff /d --rev ", good)}.On(t, n)
 
 			// This client may not put a condition on /d.
@@ -78,9 +76,9 @@ func TestLargeChanges(t *testing.T) {
 			clitest.Step{Line: "dump --dir files /d/a"}.On(t, n)
 			clitest.Step{Line: "apply files /d/e --dry-run -a reader.key", Status: 1, Stdout: "added .*", Stderr: ".*would change.*denied.*"}.On(t, n)
 			clitest.Step{Line: "access rm reader"}.On(t, n)
-			run(clitest.Step{Line: "apply files /d/e --yes", Stderr: ".*"}, manyFiles, 24)
-			run(clitest.Step{Line: "del -r /d/e", Stderr: ".*deleted.*"}, manyFiles, 22)
-			run(clitest.Step{Line: "del -r /d -a most.key", Stderr: ".*deleted.*"}, manyFiles, 22)
+			run(clitest.Step{Line: "apply files /d/e --yes", Stderr: ".*"}, manyFiles, 26)
+			run(clitest.Step{Line: "del -r /d/e", Stderr: ".*deleted.*"}, manyFiles, 26)
+			run(clitest.Step{Line: "del -r /d -a most.key", Stderr: ".*deleted.*"}, manyFiles, 26)
 
 			for i := range manyFiles {
 				saveAs(t, fmt.Sprint("rules/team", i), "read /team/**\n")
@@ -88,7 +86,7 @@ func TestLargeChanges(t *testing.T) {
 			run(clitest.Step{Line: "access apply rules --yes", Stderr: ".*"}, manyFiles+1, 3)
 
 			followed := `{"follow":"/m/**","cluster":"aa","epoch":1}{"complete":7}` + dumpOf("/m", manyFiles, "x") + `{"complete":8}`
-			run(clitest.Step{Line: "load -", Stdin: followed, Status: 2, Stderr: ".*dump has stopped.*"}, manyFiles, 24)
+			run(clitest.Step{Line: "load -", Stdin: followed, Status: 2, Stderr: ".*dump has stopped.*"}, manyFiles, 29)
 		})
 	}
 }
@@ -101,7 +99,7 @@ func TestBeyondOneTransaction(t *testing.T) {
 		wantChanges(t, n, clitest.Step{Line: "mv /a /b", Stderr: undoOfAll}, 18, 9)
 		// These exceed the limit only together with their author.
 		line := "load - -m " + strings.Repeat("m", 4096)
-		wantChanges(t, n, clitest.Step{Line: line, Stdin: dumpOf("/c", 2148, "x"), Stderr: undoOfAll}, 2148, 9)
+		wantChanges(t, n, clitest.Step{Line: line, Stdin: dumpOf("/c", 2148, "x"), Stderr: undoOfAll}, 2148, 10)
 		local := t.TempDir()
 		for i := range 2300 {
 			saveAs(t, fmt.Sprint(local, "/", i), "x")
@@ -115,7 +113,7 @@ func TestBeyondOneTransaction(t *testing.T) {
 }
 
 // TestWriteMeanwhile writes a file after a verb has read the directory. Only a change of a
-// file that the verb changes too is a conflict.
+// file that the verb changes too is a conflict. For revert, that is any file of its glob.
 func TestWriteMeanwhile(t *testing.T) {
 	for _, tt := range []struct {
 		line, path string
@@ -131,8 +129,8 @@ func TestWriteMeanwhile(t *testing.T) {
 		{"mv /a /c", "/a/new", 2},
 		{"cp -r /a /c", "/c/new", 1},
 		{"cp -r /a /b", "/b/new", 1},
-		{"revert '/a/**' --to REV", "/a/new", 1},
-		{"revert '/**' --to REV", "/b/new", 1},
+		{"revert '/a/**' --to REV", "/a/new", 0},
+		{"revert '/a/**' --to REV", "/b/new", 1},
 		{"access apply rules --yes", "/ctl/access/new", 1},
 		{"load dump --if-missing", "/d/0200", manyFiles - 1},
 	} {
@@ -143,12 +141,7 @@ func TestWriteMeanwhile(t *testing.T) {
 			n.Write(t, "/b/other", "1")
 			good := n.Write(t, "/a/x", "1")
 			last := n.Write(t, "/a/x", "2")
-			write := sync.OnceFunc(func() { n.Write(t, tt.path, rule) })
-			n.Intercept(func(m any) {
-				if req, ok := m.(*doozerpb.Request); ok && req.GetTxn() != nil {
-					write()
-				}
-			})
+			beforeTxn(n, func() { n.Write(t, tt.path, rule) })
 			step := clitest.Step{Line: strings.NewReplacer("REV", fmt.Sprint(good), "LAST", fmt.Sprint(last)).Replace(tt.line), Stdout: ".*"}
 			if strings.HasPrefix(tt.line, "del") {
 				step.Stderr = ".*deleted 1 file;.*"
@@ -161,8 +154,19 @@ func TestWriteMeanwhile(t *testing.T) {
 				return
 			}
 			step.Status = 1
-			step.Stderr = ".*/a/x.*"
+			step.Stderr = ".*" + tt.path + ".*"
 			wantChanges(t, n, step, 1, 1)
 		})
 	}
+}
+
+// A change that leaves a file as the revert wants it is no conflict.
+func TestRevertBesideHarmlessWrites(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		n.Write(t, "/a/status", "ok")
+		good := n.Write(t, "/a/x", "1")
+		n.Write(t, "/a/x", "2")
+		beforeTxn(n, func() { n.Write(t, "/a/status", "ok") })
+		wantChanges(t, n, clitest.Step{Line: fmt.Sprint("revert '/a/**' --to ", good), Stdout: ".*"}, 2, 2)
+	})
 }

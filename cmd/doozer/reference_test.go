@@ -58,7 +58,9 @@ var topics = []struct {
 }{
 	{"Paths and globs", []string{"/app means the file of that name"}},
 	{"Times", []string{"A time is local unless"}},
-	{"Commands under a lock", []string{"The command runs without a shell, in its own", "If the store does not respond in time, doozer stops"}},
+	{"Commands under a lock", []string{
+		"The command runs without a shell, in its own", "The environment has DOOZER_LOCK_NAME", "If the store does not respond in time, doozer stops",
+	}},
 	{"Waiting for a flag", []string{"With --wait GROUP, the command returns"}},
 }
 

@@ -68,6 +68,7 @@ var uses = []use{
 	{row: "apply: with --dry-run", before: "apply testdata PATH --yes", line: "apply testdata PATH --dry-run"},
 	{row: "revert", line: "revert GLOB --to 1"},
 	{row: "revert", before: "set /g/a x", line: "revert GLOB --to 1ms"},
+	{row: "exec: each DIR", before: "del -r PATH; set PATH/A x", line: "exec PATH --once -- true"},
 	{row: "render: each get and find", line: "render --once DIR/find DIR/out"},
 	{row: "render: each service", line: "render --once DIR/service DIR/out"},
 	{row: "render: each ls and lsdir", line: "render --once DIR/ls DIR/out"},

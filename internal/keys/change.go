@@ -342,6 +342,18 @@ func (f *File) WritePEM(dir string) error {
 // Fingerprint returns the fingerprint of the public key, as node files contain it.
 func (f *File) Fingerprint() string { return fingerprint(f.cert.Leaf) }
 
+// Signers returns the fingerprints of the cluster's signing keys. It returns nil with the user's own
+// PKI, which several clusters may share.
+func (f *File) Signers() (prints []string) {
+	if f.pki {
+		return nil
+	}
+	for _, root := range f.roots {
+		prints = append(prints, fingerprint(root))
+	}
+	return prints
+}
+
 // defaultWebPort is the port of doozerd's default for --web.
 const defaultWebPort = "8000"
 

@@ -5,13 +5,21 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/internal/format/etcdfile"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/store"
 )
 
-// warnDoubts prints the doubts about the new text of a rule, unless the old text had them.
-func (c *command) warnDoubts(name, old, text string) {
+// checkDoubts refuses the mistakes in the new text of a rule, and prints the doubts about it. It
+// accepts those that the old text had.
+func (c *command) checkDoubts(name, old, text string) error {
+	accepted := mistakes(name, old)
+	for _, mistake := range mistakes(name, text) {
+		if !slices.Contains(accepted, mistake) {
+			return cli.Usagef("%s", mistake)
+		}
+	}
 	known := doubts(name, old)
 	for _, doubt := range doubts(name, text) {
 		if !slices.Contains(known, doubt) {
@@ -19,6 +27,28 @@ func (c *command) warnDoubts(name, old, text string) {
 			known = append(known, doubt)
 		}
 	}
+	return nil
+}
+
+// mistakes describes the lines of a rule that are valid, but would leave files readable that they should hide.
+func mistakes(name, text string) (found []string) {
+	r, err := access.Parse(name, text)
+	if err != nil {
+		return nil
+	}
+	for _, g := range slices.Concat(r.Read, r.Write, r.Except) {
+		if strings.Contains(g.String(), ",") {
+			found = append(found, fmt.Sprintf("%s in the rule %s has a comma: for several globs, repeat the flag or the line; to match a comma, write %s",
+				g, name, cli.ShellQuote(strings.ReplaceAll(g.String(), ",", "?"))))
+		}
+	}
+	for _, g := range r.Except {
+		if g.Exact() && !r.Permit().Hides(g.String()) {
+			found = append(found, fmt.Sprintf("%s in the rule %s would stay readable, like all files that locks, sessions and clients need: "+
+				"move the secret, and omit this exception", g, name))
+		}
+	}
+	return found
 }
 
 // doubts describes the lines of a rule that are valid, but probably don't do what was meant.
@@ -31,11 +61,6 @@ func doubts(name, text string) (found []string) {
 		found = append(found, fmt.Sprintf("%s in the rule %s %s", strings.TrimSuffix(g.String(), "/**"), name, problem))
 	}
 	rights := slices.Concat(r.Read, r.Write)
-	for _, g := range slices.Concat(rights, r.Except) {
-		if strings.Contains(g.String(), ",") {
-			note(g, "has a comma: for several globs, repeat the flag or the line")
-		}
-	}
 	for _, g := range rights {
 		meant := etcdfile.MeantGlobs(g.String())
 		isMeant := func(right *store.Glob) bool { return right.String() == meant[0] }
@@ -44,10 +69,7 @@ func doubts(name, text string) (found []string) {
 		}
 	}
 	for _, g := range r.Except {
-		switch {
-		case g.Exact() && !r.Permit().Hides(g.String()):
-			note(g, "stays readable: except doesn't apply to the files that locks, sessions and all clients need")
-		case !slices.ContainsFunc(rights, func(right *store.Glob) bool { return mayOverlap(g, right) }):
+		if !slices.ContainsFunc(rights, func(right *store.Glob) bool { return mayOverlap(g, right) }) {
 			note(g, "excepts nothing: it is outside of all read and write globs")
 		}
 	}

@@ -14,9 +14,11 @@ func TestDoubtfulRules(t *testing.T) {
 		for _, step := range []clitest.Step{
 			{Line: "access add a --token --read '/etcd/**' --except /etcd/password"},
 			{Line: "access show a", Stdout: `.*except /etcd/password\n.*`},
-			{Line: "access add a --except /etcd/secret,keys", Stderr: ".*has a comma.*"},
+			{Line: "access add a --except /etcd/secret,keys", Status: cli.StatusUsage, Stderr: `.*has a comma.*'/etcd/secret\?keys'.*`},
+			{Line: "set /ctl/access/old 'read /a,b'"},
+			{Line: "access add old --read /c"},
 			{Line: "access add a --except /password", Stderr: `[^\n]*excepts nothing[^\n]*\n`},
-			{Line: "access add a --session --except /session/secret", Stderr: ".*stays readable.*"},
+			{Line: "access add a --session --except /session/secret", Status: cli.StatusUsage, Stderr: ".*would stay readable.*"},
 			{Line: "access add a --read /other"},
 			{Line: "access add a --write /etcd/limit", Stderr: ".*matches no etcd key.*'/etcd/limit='.*"},
 			{Line: "access add a --write '/etcd/é/**'", Stderr: ".*matches no etcd key.*'/etcd/%C3%A9/.*"},

@@ -29,7 +29,9 @@ func (c *Env) WithCalls(ctx context.Context, fn func(ctx context.Context, db *cl
 		return err
 	}
 	defer db.Close()
-	c.checkSubject(ctx, db)
+	if err := c.checkSubject(ctx, db); err != nil {
+		return err
+	}
 	return fn(ctx, db)
 }
 
@@ -48,7 +50,10 @@ func (c *Env) WithUnbounded(ctx context.Context, fn func(ctx context.Context, db
 		return err
 	}
 	defer db.Close()
-	c.checkSubject(ctx, db)
+	c.Monitor(db)
+	if err := c.checkSubject(ctx, db); err != nil {
+		return err
+	}
 	return fn(ctx, db)
 }
 
@@ -83,7 +88,11 @@ func (c *Env) clientOptions(opts ...client.Option) []client.Option {
 
 // Open is like client.Open for the store of this invocation. --timeout limits each call.
 func (c *Env) Open(ctx context.Context, opts ...client.Option) (*client.Client, error) {
-	return client.Open(ctx, c.URI, append(append(opts, client.WithTimeout(c.Timeout.Limit)), c.Options...)...)
+	db, err := client.Open(ctx, c.URI, append(append(opts, client.WithTimeout(c.Timeout.Limit)), c.Options...)...)
+	if err == nil {
+		c.Monitor(db)
+	}
+	return db, err
 }
 
 // OpenSession opens a client and a session, which the caller must close. For each of
@@ -114,19 +123,26 @@ func (c *Env) OpenSession(ctx context.Context, wait time.Duration, opts ...sessi
 
 // UntilReachable calls fn until it succeeds, fails for another reason than an
 // unreachable store, or ctx is done. After waitNoticeDelay it prints the reason on
-// stderr, and again whenever the reason changes. If ctx reaches its deadline,
-// UntilReachable returns the last error of fn.
+// stderr, and again whenever the reason changes, unless Monitor has reported the outage.
+// If ctx reaches its deadline, UntilReachable returns the last error of fn.
 func (c *Env) UntilReachable(ctx context.Context, fn func() error) error {
 	retry := backoff.Backoff{Min: RetryPause, Max: MaxRetryPause}
 	reported := ""
 	began := time.Now()
 	for {
 		err := fn()
+		if err == nil && reported != "" {
+			c.EndOutage(storeIsBack)
+		}
 		if err == nil || ctx.Err() != nil || !IsUnreachable(err) {
 			return err
 		}
-		if text := Reason(err); text != reported && time.Since(began) >= waitNoticeDelay {
-			c.Warn(text + "; waiting for the store")
+		switch text := Reason(err); {
+		case text == reported || time.Since(began) < waitNoticeDelay:
+		case reported != "":
+			c.printOutage(text + waitingForStore)
+			reported = text
+		case c.BeginOutage(text + waitingForStore):
 			reported = text
 		}
 		if sleep.For(ctx, retry.Fail()) != nil {

@@ -44,6 +44,11 @@ const (
 	// prints the reason.
 	waitNoticeDelay = time.Second
 
+	// outageDelay is the time without a node after which a running verb prints the
+	// reason. An election takes much less. Monitor looks every outagePoll.
+	outageDelay = 10 * time.Second
+	outagePoll  = time.Second
+
 	// ListenEvery is the interval at which ReadOwners reads session files while it
 	// waits for a heartbeat. ListenLimit bounds that wait, and is a little longer
 	// than the heartbeat interval of the default TTL.

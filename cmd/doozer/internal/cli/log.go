@@ -39,5 +39,6 @@ func (c *Env) QueueLogger(level slog.Level) (log *slog.Logger, dropped func() in
 	log, c.queue = logqueue.NewLogger(c.Stderr, func(w io.Writer) slog.Handler {
 		return slog.NewTextHandler(w, &slog.HandlerOptions{Level: level})
 	})
+	c.outages.log = log
 	return log, c.queue.Dropped
 }

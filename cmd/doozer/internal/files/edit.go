@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/tree"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
@@ -26,9 +27,9 @@ func (c *command) addEdit(root *cobra.Command) {
 		Short: "Edit a file in your editor",
 		Long: `Edit opens the value of a file in the editor that VISUAL or EDITOR names, by
 default vi. If you change the text, edit writes it back when the editor exits. A
-missing file is created. If another client has changed the file in the meantime,
-nothing is written. After this and any other error, your text remains in a
-temporary file, which the message names.
+missing file is created. Edit refuses conflict markers and broken JSON, as apply
+does, and a file that was changed in the meantime. After an error, your text
+remains in a temporary file.
 
 Many editors add a newline to the last line when they save. If the original
 value had none, edit removes it.`,
@@ -58,7 +59,7 @@ func (c *command) edit(ctx context.Context, name, message string) error {
 		} else if errors.Is(err, client.ErrNotExist) {
 			err = nil
 		}
-		return err
+		return cmp.Or(err, tree.CheckLease(&was))
 	})
 	if err != nil {
 		return err
@@ -85,14 +86,19 @@ func (c *command) edit(ctx context.Context, name, message string) error {
 		}
 		return errors.Join(editErr, os.RemoveAll(dir))
 	}
-	if err = editErr; err == nil {
+	err = editErr
+	if mistake := cli.CheckText(was.Value, value); err == nil && mistake != nil {
+		err = cli.Usagef("%w; nothing was written; to store it anyway, run: %s set %s --file %s",
+			mistake, c.Invocation(), cli.ShellQuote(name), cli.ShellQuote(file))
+	}
+	if err == nil {
 		// Ctrl-C in the editor also cancels ctx, but must not prevent the write.
 		err = c.WithClient(context.WithoutCancel(ctx), func(ctx context.Context, db *client.Client) error {
 			rev, err := db.Set(ctx, name, value, cond, client.Message(message))
 			if err != nil {
 				return err
 			}
-			c.CheckJSON(name, value)
+			c.WarnJSON(name, value)
 			return c.PrintRev(rev)
 		})
 	}

@@ -21,6 +21,8 @@ func TestRealEdit(t *testing.T) {
 		`doozer set /e old; EDITOR='echo er >>' doozer edit /e; [ "$(doozer get /e | od -c)" = "$(printf older | od -c)" ]`,
 		`printf 'a\n' | doozer set /e; EDITOR='echo b >>' doozer edit /e; [ "$(doozer get /e | od -c)" = "$(printf 'a\nb\n' | od -c)" ]`,
 		`EDITOR='echo x >' doozer edit /new/file.json 2>told; grep "not valid JSON" told; [ "$(doozer get /new/file.json)" = x ]`,
+		`doozer set /j {}; EDITOR='echo , >>' doozer edit /j 2>told || [ $? = 64 ]; [ "$(doozer get /j)" = {} ]; grep 'line 1 is not valid JSON' told`,
+		`eval "$(sed -n 's/.*anyway, run: //p' told)"; [ "$(doozer get /j)" = {}, ]; rm -r doozer-edit-*`,
 		`EDITOR=true doozer edit /e 2>told; grep 'edit /e: nothing was changed' told`,
 		`! ls -d doozer-edit-*`, // temporary files are deleted
 		`EDITOR='doozer set /e other; echo mine >' doozer edit /e 2>told || [ $? = 1 ]; [ "$(doozer get /e)" = other ]`,

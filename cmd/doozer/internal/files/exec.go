@@ -40,11 +40,11 @@ func (ch *child) close() { ch.guard.Close() }
 func (ch *child) handler(stop bool, report func(error)) func(context.Context, client.Event) error {
 	return func(ctx context.Context, ev client.Event) error {
 		err := ch.run(ctx, ev)
-		if err == nil || stop || ctx.Err() != nil {
+		if err == nil || stop && ctx.Err() == nil {
 			return err
 		}
-		report(err)
-		return nil
+		report(err) // also at the end of the watch, since the change has not been handled
+		return ctx.Err()
 	}
 }
 

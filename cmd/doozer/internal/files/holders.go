@@ -13,7 +13,8 @@ import (
 )
 
 // heldLocks returns the names of the locks that have the entry of a live holder at or below path.
-// It serves only a warning, so it ignores errors, and leaves most of --timeout to the deletion.
+// It ignores errors, so that a caller who can't read the locks can still delete its files, and it leaves
+// most of --timeout to the deletion.
 func (c *command) heldLocks(ctx context.Context, db *client.Client, path string) []string {
 	rest, ok := strings.CutPrefix(path+"/", line.Root+"/")
 	if !ok {
@@ -42,15 +43,13 @@ func (c *command) heldLocks(ctx context.Context, db *client.Client, path string)
 	return slices.Compact(names)
 }
 
-// warnHeld reports that the holders of these locks have lost their entries.
-func (c *command) warnHeld(names []string) {
-	if len(names) == 0 {
-		return
+// howToFree is the advice for a user who deletes the entry of a live holder.
+const howToFree = "to free a lock, stop its holder, or use 'doozer lock --break TOKEN NAME' if it is held with --keep"
+
+// firstOf returns the first name, and the number of the others.
+func firstOf(names []string) string {
+	if len(names) == 1 {
+		return names[0]
 	}
-	locks := names[0]
-	if len(names) > 1 {
-		locks += fmt.Sprintf(" (and %d more)", len(names)-1)
-	}
-	c.Warn(fmt.Sprintf("the lock %s was held, and its holder may now run beside the next one; "+
-		"to free a lock, stop its holder, or use 'doozer lock --break TOKEN NAME' if it is held with --keep", locks))
+	return fmt.Sprintf("%s (and %d more)", names[0], len(names)-1)
 }

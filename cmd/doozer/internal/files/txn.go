@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 
@@ -74,7 +75,9 @@ With --json the input is a single object:
 				return err
 			}
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
-				c.checkTxn(ctx, db, t)
+				if err := c.checkTxn(ctx, db, t); err != nil {
+					return err
+				}
 				rev, err := db.Txn(ctx, t)
 				if err != nil {
 					return explainTxn(t, err)
@@ -96,20 +99,26 @@ With --json the input is a single object:
 	cli.AddMessage(cmd, &flags.message)
 }
 
-// checkTxn warns if paths of t miss the files of etcd keys.
-func (c *command) checkTxn(ctx context.Context, db *client.Client, t client.Txn) {
-	var files []string
+// checkTxn reports paths of t that miss the files of etcd keys. It accepts their deletion.
+func (c *command) checkTxn(ctx context.Context, db *client.Client, t client.Txn) error {
+	files := map[string]bool{}
 	for _, cond := range t.If {
 		if cond.Kind == client.CondDirUnchanged {
 			c.CheckKey(ctx, db, cond.Path+"/**", cli.GlobPath)
 		} else {
-			files = append(files, cond.Path)
+			files[cond.Path] = true
 		}
 	}
+	var deleted []string
 	for _, op := range t.Do {
-		files = append(files, op.Path)
+		files[op.Path] = true
+		if op.Del {
+			delete(files, op.Path)
+			deleted = append(deleted, op.Path)
+		}
 	}
-	c.CheckKeys(ctx, db, slices.Values(files))
+	c.CheckKeys(ctx, db, slices.Values(deleted))
+	return c.CheckKeyWrites(ctx, db, maps.Keys(files))
 }
 
 // readTxn reads and parses the transaction. Syntax errors are usage errors.

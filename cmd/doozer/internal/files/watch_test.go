@@ -147,19 +147,21 @@ func TestWaitTimeout(t *testing.T) {
 }
 
 // The command runs once for each change, in order, with the value on stdin and the
-// other properties in its environment. Its failure is reported.
+// other properties in its environment. Its failure is reported, also if watch has stopped it.
 func TestExec(t *testing.T) {
 	n := program.StartNode(t)
 	n.Write(t, "/a", "one")
 	w := n.Start(t, "watch", "/**", "--from", "11", "--exec", "--", "sh", "-c",
-		`echo "$DOOZER_PATH $DOOZER_REV $DOOZER_KIND $(cat)"; test "$DOOZER_REV" != 12`)
+		`echo "$DOOZER_PATH $DOOZER_REV $DOOZER_KIND $(cat)"; test "$DOOZER_KIND" = set || sleep 1000; test "$DOOZER_REV" != 12`)
 	w.Expect(t, "/a 11 set one\n")
 	n.Write(t, "/a", "two")
 	w.Expect(t, "/a 12 set two\n")
 	n.Do("", "del", "/a")
 	w.Expect(t, "/a 13 del \n")
 	w.End(t)
-	if got, want := w.Stderr.String(), "doozer: watch /**: sh for /a at rev 12: exit status 1\n"; got != want {
+	want := "doozer: watch /**: sh for /a at rev 12: exit status 1\n" +
+		"doozer: watch /**: sh for /a at rev 13: signal: terminated\n"
+	if got := w.Stderr.String(); got != want {
 		t.Errorf("stderr %q, want %q", got, want)
 	}
 }
