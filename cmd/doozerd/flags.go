@@ -52,7 +52,7 @@ func (p *program) addNodeFlags(flags *pflag.FlagSet) {
 		f.StringVar(&c.NodeFile, "node", "", "key `file` from 'doozerd init'; also sets --name, --cluster, --join, --listen and --web")
 		f.StringVar(&c.TLS, "tls", "", "`directory` with tls.crt, tls.key and ca.crt from your own PKI, instead of --node")
 		f.StringSliceVar(&c.Admins, "admin", nil, "certificate `names` of administrators (--tls) *")
-		f.BoolVar(&c.Insecure, "insecure", false, "also serve clients that have no key file; without it, a node that has no key serves only loopback")
+		f.BoolVar(&c.Insecure, "insecure", false, "serve callers without a key file on all ports, including --web; otherwise a node without a key serves only loopback")
 		f.StringVar(&c.Audit, "audit", "", "`file` for an audit log in JSON")
 	})
 	addGroup(flags, "Storage", func(f *pflag.FlagSet) {

@@ -86,7 +86,7 @@ func TestAdviceForFullSessions(t *testing.T) {
 	doozertest.Run(t, doozertest.Options{Nodes: 1}, func(t *testing.T, c *doozertest.Cluster) {
 		db := c.Client()
 		poll.Retry(t, "the limit is set", func() error {
-			_, err := db.Set(t.Context(), store.LimitsFile, []byte("/session 100\n"))
+			_, err := db.Set(t.Context(), store.LimitsFile, []byte("/session 100B\n"))
 			return err
 		})
 		_, err := session.Open(t.Context(), db)

@@ -30,7 +30,7 @@ func (n *Node) listenEtcd() (err error) {
 	if host, port, _ := net.SplitHostPort(n.addrs.Etcd); address.IsAny(host) {
 		n.addrs.Etcd = net.JoinHostPort(address.Host(n.addrs.Advertise), port)
 	}
-	return n.checkOpen("--etcd", n.cfg.Etcd, n.etcdLis)
+	return nil
 }
 
 // openEtcd starts to serve the etcd port, as a client of this node alone. It is the last step

@@ -23,11 +23,10 @@ func (n *Node) registerMetrics() {
 		}
 		return 0
 	}
-	for _, p := range append(n.problems(), problem{"open", func() string { return "" }}) { // labels are stable
+	for _, p := range n.problems() {
 		gauge("doozer_warning", "1 while 'doozer status' shows a warning of this kind for the node, otherwise 0.", prometheus.Labels{"kind": p.kind},
 			func() float64 { return flag(p.warning() != "") })
 	}
-	gauge("doozer_open", "Always 0: a node without a key file serves other machines only with --insecure.", nil, func() float64 { return 0 })
 	gauge("doozer_certificate_overdue",
 		"1 if a certificate in the node's chain should have been renewed: less than a quarter of its lifetime and less than 30 days remain.", nil,
 		func() float64 { return flag(n.security.expiryWarning() != "") })

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc/credentials"
@@ -13,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/address"
 	"github.com/doozer-store/doozer/server/membership"
+	"github.com/doozer-store/doozer/server/ports"
 )
 
 // security identifies the callers of a node, and the node to others. It changes only
@@ -31,10 +33,6 @@ func (s *security) open(cfg *Config, m *membership.Member) error {
 	id := m.Identity()
 	k := s.keys
 	if k == nil {
-		if id.Keyed && !s.insecure {
-			return fmt.Errorf("data directory %s belongs to a node with a key: "+
-				"start it with --node FILE or --tls DIR, or with --insecure to serve all callers", cfg.DataDir)
-		}
 		return nil
 	}
 	for _, addr := range id.Addresses {
@@ -48,6 +46,49 @@ func (s *security) open(cfg *Config, m *membership.Member) error {
 	if !id.Keyed && !s.insecure {
 		id.Keyed = true
 		return id.Save(cfg.DataDir)
+	}
+	return nil
+}
+
+// port is a port of the node, with the flag that sets its address.
+type port struct {
+	flag, addr string
+	lis        *ports.Port
+}
+
+// exposedPorts returns the open ports that other machines can reach. The web port is the last.
+func (n *Node) exposedPorts() []port {
+	return slices.DeleteFunc([]port{
+		{"--listen", n.addrs.Listen, n.clientLis}, {"--peer-listen", n.addrs.PeerListen, n.peerLis},
+		{"--etcd", n.cfg.Etcd, n.etcdLis}, {"--web", n.cfg.Web, n.webLis},
+	}, func(p port) bool { return p.lis == nil || address.IsLoopback(p.lis.Addr().String()) })
+}
+
+// insecureScope describes who may read and write everything because of --insecure.
+func (n *Node) insecureScope() string {
+	var addrs []string
+	for _, p := range n.exposedPorts() {
+		addrs = append(addrs, p.flag+" "+p.addr)
+	}
+	if addrs == nil {
+		return "every user of this machine"
+	}
+	return "anyone who reaches " + strings.Join(addrs, " or ")
+}
+
+// checkKeyless returns an error if a node without a key needs --insecure, but lacks it. The web port
+// alone doesn't need it, because webCaller then refuses other machines.
+func (n *Node) checkKeyless() error {
+	if n.cfg.keys != nil || n.cfg.Insecure {
+		return nil
+	}
+	remedy := fmt.Sprintf("or let %s read and write everything with --insecure", n.insecureScope())
+	if n.id.Keyed {
+		return fmt.Errorf("data directory %s belongs to a node with a key: start it with --node FILE or --tls DIR, %s", n.cfg.DataDir, remedy)
+	}
+	if exposed := n.exposedPorts(); len(exposed) > 0 && exposed[0].flag != "--web" {
+		return fmt.Errorf("%s %s: this node has no key: run 'doozerd init' and add --node FILE, use a loopback address, %s",
+			exposed[0].flag, exposed[0].addr, remedy)
 	}
 	return nil
 }

@@ -113,7 +113,7 @@ func TestWebOffersTLS(t *testing.T) {
 		_, port, _ := net.SplitHostPort(n.WebAddr())
 		for url, want := range map[string]string{
 			"https://127.0.0.1:" + port + "/v1/status": `"identity":"admin"`,
-			"http://127.0.0.1:" + port + "/metrics":    "doozer_open",
+			"http://127.0.0.1:" + port + "/metrics":    "doozer_certificate_overdue",
 		} {
 			r, err := browser.Get(url)
 			if err != nil {
@@ -158,7 +158,7 @@ func TestWebWithKeys(t *testing.T) {
 		{"/livez", nil, http.StatusOK, "ok"},
 		{"/metrics", nil, http.StatusForbidden, "this cluster requires a key"},
 		{"/debug/pprof/cmdline", nil, http.StatusForbidden, "this cluster requires a key"},
-		{"/metrics", []tls.Certificate{own}, http.StatusOK, "doozer_open 0"},
+		{"/metrics", []tls.Certificate{own}, http.StatusOK, "doozer_certificate_overdue 0"},
 	} {
 		// The tests of package keys check the node's certificate.
 		transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true, Certificates: c.key}, DisableKeepAlives: true}
@@ -228,5 +228,14 @@ func TestOnlyLoopbackNeedsNoTLS(t *testing.T) {
 		if got != want {
 			t.Errorf("%s counts as loopback: %t, want %t", ip, got, want)
 		}
+	}
+}
+
+// The refusal names each address that --insecure would open, and no other.
+func TestRefusalNamesWhatInsecureOpens(t *testing.T) {
+	_, err := Start(Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0", PeerListen: "0.0.0.0:0", Etcd: "0.0.0.0:0", Web: ":0"})
+	const want = "let anyone who reaches --peer-listen 0.0.0.0:0 or --etcd 0.0.0.0:0 or --web :0 read and write everything"
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want an error with %q", err, want)
 	}
 }

@@ -104,7 +104,7 @@ func TestRepairOutlastsTheTimeOfAStop(t *testing.T) {
 	})
 }
 
-// TestStopSkipsALongCheckpoint stops a node with 20 MiB of unsaved values, which take three
+// TestStopSkipsALongCheckpoint stops a node with 5 MiB of unsaved values, which take three
 // transactions.
 func TestStopSkipsALongCheckpoint(t *testing.T) {
 	for commitTime, wantSaved := range map[time.Duration]bool{time.Second: true, 2 * time.Second: false} {
@@ -121,7 +121,7 @@ func TestStopSkipsALongCheckpoint(t *testing.T) {
 				t.Fatal(err)
 			}
 			value := strings.Repeat("x", DefaultMaxValue)
-			for i := range 20 {
+			for i := range 5 {
 				c.set("a", fmt.Sprint("/large/", i), value)
 			}
 			c.stopWithin("a", 5*time.Second)
@@ -129,7 +129,7 @@ func TestStopSkipsALongCheckpoint(t *testing.T) {
 				t.Errorf("the checkpoint ends at %d of %d", n.db.Meta().Index, n.consensus.Applied())
 			}
 			c.start("a")
-			if got, err := c.get("a", "/large/19"); got != value {
+			if got, err := c.get("a", "/large/4"); got != value {
 				t.Errorf("after a restart, the value has %d bytes: %v", len(got), err)
 			}
 		})

@@ -27,7 +27,7 @@ import (
 
 const (
 	// idleConfirm is the time between two confirmations of an idle node. It keeps the age
-	// of a local read below a second, at which older clients look for another node.
+	// of a local read below a second.
 	idleConfirm = 800 * time.Millisecond
 	// busyConfirm is the same after Hurry.
 	busyConfirm = 100 * time.Millisecond

@@ -19,8 +19,14 @@ func (m *Member) BrokenLinks() map[string]bool {
 	return broken
 }
 
+// Relayed reports whether this node reaches a peer only through other nodes.
+func (m *Member) Relayed(id uint64) bool {
+	via, _ := m.transport.Route(id)
+	return len(via) > 0
+}
+
 // LinkWarning names the peers that this node reaches only through other nodes, or
-// returns "". Clients of all versions look for its words: see client/readiness.
+// returns "". Clients of 0.8.0 look for its words.
 func (m *Member) LinkWarning() string {
 	var broken []string
 	peers := m.roster.Peers()

@@ -60,12 +60,12 @@ func (r *registrar) register(ctx context.Context) error {
 	switch leader := r.consensus.Leader(); {
 	case leader == 0:
 		return errors.New("no leader")
-	case r.hasID() && !r.IsSetUp(): // on any node, since a leader of 0.7.0 raises no old data
-		return r.raise(ctx)
 	case leader != r.id.ID:
 		return r.publish(ctx, r.ownFiles())
-	case !r.IsSetUp():
+	case !r.hasID():
 		return r.setUp(ctx)
+	case !r.IsSetUp():
+		return r.raise(ctx)
 	}
 	if err := r.configure(ctx); err != nil {
 		return err

@@ -260,6 +260,17 @@ func TestBrokenLinkIsNamed(t *testing.T) {
 		if got, want := brokenLinks(t, c), []string{"b>c"}; !slices.Equal(got, want) {
 			t.Errorf("broken links = %v, want %v", got, want)
 		}
+		all, err := cl.Status(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, s := range all {
+			for _, m := range s.Members {
+				if want := s.Name == "b" && m.Name == "c"; m.Relayed != want {
+					t.Errorf("from %s to %s: relayed = %v, want %v", s.Name, m.Name, m.Relayed, want)
+				}
+			}
+		}
 		healLinks(t, c)
 		if got := warnings(); got != "" {
 			t.Errorf("warnings after healing = %q, want none", got)

@@ -61,6 +61,23 @@ func TestService(t *testing.T) {
 		})
 	}
 	t.Run("health check", h.testHealthCheck)
+	t.Run("exec", h.testExec)
+}
+
+// testExec runs the unit of docs/config.md through a change, and a start without the store.
+func (h *host) testExec(t *testing.T) {
+	h.write(t, "/opt/app/server", "#!/bin/sh\necho start $WORKERS >>/var/lib/app/log\nexec sleep 1000\n")
+	h.write(t, "/etc/systemd/system/app.service", between(t, "docs/config.md", "```ini\n", "```"))
+	h.run(t, "doozer access add "+between(t, "docs/config.md", "$ doozer access add ", "\n"))
+	h.run(t, `chmod +x /opt/app/server; install -D -o app -m 600 app.key /etc/doozer/app.key
+		doozer set /app/env/WORKERS 4; systemctl enable --now app`)
+	h.await(t, "cat /var/lib/app/log", "start 4\n")
+	h.run(t, "doozer set /app/env/WORKERS 5")
+	h.run(t, "sleep "+between(t, "docs/config.md", "$ sleep ", "\n"))
+	h.run(t, "systemctl stop app doozer-node")
+	h.await(t, "systemctl show -p Result app", "success")
+	h.run(t, "systemctl start app")
+	h.await(t, "cat /var/lib/app/log", "start 4\nstart 5\nstart 5\n")
 }
 
 // startApp follows the manual's steps for the unit. Unless they are empty, start and rights

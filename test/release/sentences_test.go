@@ -21,15 +21,19 @@ var parsedSentences = []struct {
 		"server/membership/links.go": 1,
 		"client/readiness/view.go":   1,
 	}},
-	{"a Redis agent that gets a command", `"the switch to `, map[string]int{"redis/policy/running.go": 6}},
+	{"a Redis agent that gets a command", `"the switch to `, map[string]int{
+		"redis/policy/running.go":      5,
+		"client/failover/sentences.go": 1,
+	}},
 	{"the metrics of a Redis agent", "failsafe has no effect", map[string]int{
-		"redis/promise/received.go":   1,
-		"redis/promise/secret.go":     1,
-		"redis/healthport/metrics.go": 1,
+		"redis/promise/received.go":    1,
+		"redis/promise/secret.go":      1,
+		"client/failover/sentences.go": 1,
 	}},
 	{"the sweep of sessions", `"redis agent "`, map[string]int{"internal/format/livestate/agents.go": 1}},
 	{"a Redis agent after a master has stepped down", `"the other servers can't reach the master"`, map[string]int{
-		"redis/policy/cutoff.go": 1,
+		"redis/policy/cutoff.go":       1,
+		"client/failover/sentences.go": 1,
 	}},
 	{"a removed node", `"was removed from its cluster"`, map[string]int{"server/datadir/past.go": 1}},
 }

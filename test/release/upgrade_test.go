@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/store"
 )
 
 // TestUpgrade starts the programs of this tree on the data of each release.
@@ -173,5 +174,13 @@ func watch(t *testing.T, cl *client.Client) (seen func() []string) {
 				return slices.Clone(all)
 			}
 		}
+	}
+}
+
+// wantLevel4 checks that the cluster has level 4.
+func wantLevel4(t *testing.T, cl *client.Client) {
+	t.Helper()
+	if f, err := cl.Get(testContext(t), store.LevelFile); err != nil || string(f.Value) != "4" {
+		t.Errorf("the level is %q, %v; want 4", f.Value, err)
 	}
 }
