@@ -99,7 +99,10 @@ export interface Watch extends AsyncGenerator<Snapshot, void, undefined>, AsyncD
 }
 
 export interface FollowOptions<T = Snapshot> extends Abortable {
-  /** Called with the first state and after each change, one call at a time. Its errors go to `onError`. */
+  /**
+   * Called with the first state and after each change, one call at a time. A slow one skips to the current state. Its
+   * errors go to `onError`.
+   */
   onChange?: (state: T) => unknown
   /** As in `WatchOptions`. Only `follow` has it. */
   missingOk?: T extends Snapshot ? boolean : never
