@@ -2,12 +2,17 @@ package render
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"reflect"
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
+
+	"github.com/doozer-store/doozer/internal/sys/memory"
 )
 
 // Limits of one execution of a template, which fails beyond them. Without them, a stored number
@@ -18,11 +23,17 @@ const (
 	// maxRounds limits the rounds of all loops and the calls of templates together. That many
 	// take a few seconds.
 	maxRounds = 10_000_000
-	// maxBytes limits the result, and each value that a number or a loop can enlarge.
+	// maxBytes limits the result.
 	maxBytes = 64 << 20
 	// maxReads limits the different paths and globs. A node accepts no more watches.
 	maxReads = 100_000
 )
+
+// maxValue returns the limit for each value that a number or a loop can enlarge. A function needs
+// several times the size of its result, and a recursive template still holds the previous ones.
+var maxValue = sync.OnceValue(func() int {
+	return int(min(maxBytes, cmp.Or(memory.Usable(), math.MaxInt64)/16))
+})
 
 // When a reader lists files instead of reading each. Only the speed depends on these.
 const (
@@ -43,6 +54,13 @@ var (
 	errTooManyRounds = fmt.Errorf("the loops have more than %d rounds: %s", maxRounds, limitHint)
 	errTooManyReads  = fmt.Errorf("the template reads more than %d paths: use find, or %s", maxReads, limitHint)
 )
+
+// largeValueError reports a value beyond maxValue.
+type largeValueError struct{}
+
+func (largeValueError) Error() string {
+	return fmt.Sprintf("a value would exceed %d MiB: %s", maxValue()>>20, limitHint)
+}
 
 // limitedBuffer collects the result of an execution, and ends the execution at a limit or when
 // ctx is done. Package template has no other way to be stopped, so instrument begins each round
@@ -88,8 +106,8 @@ func checkLoop(v any) (any, error) {
 
 // checkAssignment returns v if a variable may get it. A loop can enlarge a variable in each round.
 func checkAssignment(v any) (any, error) {
-	if spaceAfter(maxBytes, v) < 0 {
-		return nil, errTooLarge
+	if spaceAfter(maxValue(), v) < 0 {
+		return nil, largeValueError{}
 	}
 	return v, nil
 }
@@ -121,11 +139,11 @@ func spaceAfter(space int, v any) int {
 	return space
 }
 
-// checkSize fails if values would exceed maxBytes together, once encode has converted their text.
+// checkSize fails if values would exceed maxValue together, once encode has converted their text.
 // It tries long strings in pieces, so that a refusal needs little memory.
 func checkSize(encode func(string) string, values ...any) error {
 	const piece = 1 << 20
-	space := maxBytes
+	space := maxValue()
 	for _, v := range values {
 		text, _ := v.(string)
 		if len(text) < piece {
@@ -137,7 +155,7 @@ func checkSize(encode func(string) string, values ...any) error {
 		}
 	}
 	if space < 0 {
-		return errTooLarge
+		return largeValueError{}
 	}
 	return nil
 }
@@ -153,8 +171,8 @@ func escape(encode func(string) string, text string) (string, error) {
 	return encode(text), nil
 }
 
-// fits reports whether count copies of a text are within maxBytes.
-func fits(count int, text string) bool { return text == "" || count <= maxBytes/len(text) }
+// fits reports whether count copies of a text are within maxValue.
+func fits(count int, text string) bool { return text == "" || count <= maxValue()/len(text) }
 
 // The functions below are like the library's, but have limits.
 
@@ -178,14 +196,14 @@ func until(n int) ([]int, error) {
 
 func repeat(count int, text string) (string, error) {
 	if !fits(count, text) {
-		return "", errTooLarge
+		return "", largeValueError{}
 	}
 	return strings.Repeat(text, count), nil
 }
 
 func replaceAll(old, replacement, text string) (string, error) {
 	if !fits(strings.Count(text, old), replacement) {
-		return "", errTooLarge
+		return "", largeValueError{}
 	}
 	return strings.ReplaceAll(text, old, replacement), nil
 }
@@ -196,13 +214,13 @@ func regexReplaceAll(pattern, text, replacement string) (string, error) {
 		return "", err
 	}
 	groups := strings.Count(replacement, "$") // none is longer than the match
-	space := maxBytes
+	space := maxValue()
 	rest := re.ReplaceAllStringFunc(text, func(match string) string {
 		space = max(space-len(replacement)-groups*len(match), -1)
 		return ""
 	})
 	if space < len(rest) {
-		return "", errTooLarge
+		return "", largeValueError{}
 	}
 	return re.ReplaceAllString(text, replacement), nil
 }

@@ -47,7 +47,7 @@ func TestEnlargedValuesFail(t *testing.T) {
 		{"a", `regexReplaceAll "a" "aa" $s`},
 	} {
 		_, err := evaluate(t, fmt.Sprintf(`{{$s := repeat %d %q}}{{%s | len}}`, 50<<20, c.char, c.step))
-		if !errors.Is(err, errTooLarge) {
+		if !errors.Is(err, largeValueError{}) {
 			t.Errorf("%s: error %v, want that of the limit", c.step, err)
 		}
 	}

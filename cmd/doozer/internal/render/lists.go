@@ -36,14 +36,14 @@ func extend(list any, more ...any) ([]any, error) {
 		all = nil
 		more = slices.Concat(first, more)
 	}
-	space := maxBytes - end.size
+	space := maxValue() - end.size
 	for _, v := range more {
 		space = spaceAfter(space, v)
 	}
 	if space < 0 {
-		return nil, errTooLarge
+		return nil, largeValueError{}
 	}
-	all = append(append(all, more...), listEnd{maxBytes - space})
+	all = append(append(all, more...), listEnd{maxValue() - space})
 	return all[:len(all)-1], nil
 }
 

@@ -56,9 +56,9 @@ func TestAppendRemembersTheSize(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := spaceAfter(maxBytes, []any{"abc", "de"})
+	want := spaceAfter(maxValue(), []any{"abc", "de"})
 	list[0] = "" // only a visit would notice that
-	if got := spaceAfter(maxBytes, list); got != want {
+	if got := spaceAfter(maxValue(), list); got != want {
 		t.Errorf("%d bytes are left, want %d", got, want)
 	}
 }
