@@ -315,7 +315,7 @@ func TestFewerProgressMarks(t *testing.T) {
 	}
 }
 
-// A crowded node confirms the copy of a Follower every five seconds, and Age tells so.
+// A crowded node confirms the copy of a Follower every five seconds, and Age shows that.
 func TestFollowAtACrowdedNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)

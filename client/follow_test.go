@@ -133,7 +133,7 @@ func TestFollowViewsOutlastsDenial(t *testing.T) {
 	})
 }
 
-// Age and Outage tell of each kind of outage, and of its end.
+// Age and Outage report each kind of outage, and its end.
 func TestAgeAndOutage(t *testing.T) {
 	crash := func(n int) func(*doozertest.Cluster) {
 		return func(c *doozertest.Cluster) {

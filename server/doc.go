@@ -11,7 +11,7 @@
 // A request takes one of three paths, and the name of a file begins with its path:
 //
 //   - do_: the stream Do, which carries the small calls of the Go client.
-//   - rpc_: a gRPC call of its own, with one response or a stream of them.
+//   - rpc_: a separate gRPC call, with one response or a stream of them.
 //   - local: a call from the node's own process, for HTTP and the etcd port. Most continue in rpc_.
 //
 // All paths prepare their reads and writes with the code in shared_.

@@ -3,7 +3,7 @@ package failover
 import "strings"
 
 // Agents of 0.8.0 publish only the sentences, without Register.Cause and Stat.NoFailsafe. This file
-// fills in those fields for as long as such agents may run beside today's.
+// fills in those fields while such agents may run beside today's.
 
 func causeOf(why string) Cause {
 	switch {

@@ -81,7 +81,7 @@ func (f *File) Remove(name string) error {
 	return f.balance(false)
 }
 
-// servers returns the node that serves each slot, or "" if there is none. That is the slot's owner,
+// servers returns the node that serves each slot, or "" if no node does. That is the slot's owner,
 // unless it is down.
 func (f *File) servers() ([]string, error) {
 	r, err := New(f.Clone(), 0)

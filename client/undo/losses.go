@@ -41,7 +41,7 @@ type conflict struct {
 // fewLogs is the number of files up to which their own logs are read, instead of their directory's.
 const fewLogs = 16
 
-// readLosses returns the changes of conflicts up to now, except for those of the revs in undone.
+// readLosses returns the changes of conflicts up to now, except at the revs in undone.
 func (c *Planner) readLosses(ctx context.Context, now tree.Moment, conflicts map[string]conflict, undone tree.Revs) (Losses, error) {
 	if len(conflicts) == 0 {
 		return nil, nil

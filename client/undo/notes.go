@@ -1,6 +1,6 @@
 package undo
 
-// This file has what a Planner tells people. The texts name no flag and no button: the command and
+// This file has the messages of a Planner. The texts name no flag and no button: the command and
 // the page add their own advice.
 
 import (
@@ -11,7 +11,7 @@ import (
 	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
-// NoteKind is what a Note is about.
+// NoteKind is the subject of a Note.
 type NoteKind int
 
 // The kinds of notes, with the fields that they set.

@@ -15,7 +15,7 @@ import (
 // quitter is a program that exits with 0 at SIGTERM, although its work is not done.
 const quitter = "trap 'exit 0' TERM; echo >began; sleep 1000 & wait"
 
-// stoppedVerbs tells how each verb shows that its command has not finished. NAME stands for a
+// stoppedVerbs lists how each verb shows that its command has not finished. NAME stands for a
 // name that no other row uses. The command is ./quitter.
 var stoppedVerbs = []struct {
 	verb, args string

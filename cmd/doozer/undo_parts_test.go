@@ -152,7 +152,7 @@ func TestRevertNoticesNewFile(t *testing.T) {
 	}
 }
 
-// TestPreviewNamesEveryLoss lets Ann mend a file twice, before Bob deletes it. Many files are
+// TestPreviewNamesEveryLoss lets Ann fix a file twice, before Bob deletes it. Many files are
 // looked up in the log of their directory, and few in their own.
 func TestPreviewNamesEveryLoss(t *testing.T) {
 	for _, files := range []int{1, 30} {

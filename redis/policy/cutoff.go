@@ -20,7 +20,7 @@ func steppedDown(r *failover.Register) bool { return r.Cause == failover.CauseCu
 //
 // After an outage of the network, the silence says nothing about the master, and hosts may find
 // the store before they find each other. So both the agents that report it and the master that acts
-// on it first give the network a moment. The count of the silence does not begin anew: the floor
+// on it first give the network a moment. The count of the silence does not restart: the floor
 // would pass the replicas, and none could take over.
 func untilSettled(c failover.Conf, validFor time.Duration) time.Duration {
 	return min(settleTime, c.TTL()/3) - validFor

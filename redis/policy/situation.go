@@ -40,7 +40,7 @@ type Own struct {
 	Keys            int64
 	// Log reports that Redis writes an append-only file.
 	Log bool
-	// These fields become those of its Bid.
+	// These fields are copied to its Bid.
 	Source        failover.Source
 	Live, Partial bool
 	HeldID        string
@@ -66,7 +66,7 @@ type Own struct {
 	Silent string
 }
 
-// SetRestarted sets Source to what Redis itself shows. The agent's record may tell more about an
+// SetRestarted sets Source to what Redis itself shows. The agent's record may have more about an
 // append-only file.
 func (o *Own) SetRestarted(restarted bool) {
 	switch {

@@ -62,12 +62,12 @@ func (v ruleVersion) parse(name string) *access.Rule {
 	return rule
 }
 
-// laterRules is what a backup or an archive knows about the rules after the restored moment.
+// laterRules holds the rules that a backup or an archive has from after the restored moment.
 type laterRules struct {
 	// own is the timeline of that moment. Whatever it lacks at its end was revoked.
 	own ruleLog
 	// others are the timelines of later restores. They may have started before that moment, so
-	// they can lack what nobody has revoked. Only their changes count.
+	// they can lack rights that were never revoked. Only their changes count.
 	others []ruleLog
 	// warnings name the places where a revocation may be missed.
 	warnings []string

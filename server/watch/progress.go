@@ -38,7 +38,7 @@ func (h *Hub) crowdInterval() time.Duration {
 // progressInterval returns the time between two progress marks of a watch. A crowded
 // node lengthens it if the watch allows that. Each mark costs a write to a socket, which
 // is most of what an idle watch costs. But marks also advance the position of a watch, and a
-// position outside the history ends one that can't resync.
+// position outside the history ends a watch that can't resync.
 func (h *Hub) progressInterval(req *doozerpb.WatchRequest) time.Duration {
 	allowed := time.Duration(req.MaxProgressMs) * time.Millisecond
 	requested := h.Limits.Progress(req.ProgressMs)

@@ -37,10 +37,10 @@ var (
 	ErrNoCache = errors.New("the file exists, and is not a cache file")
 )
 
-// Header says what a file is a copy of. Each type of Content embeds it.
+// Header identifies the original of a cached copy. Each type of Content embeds it.
 type Header struct {
 	Name string `json:"name"`
-	// Origin and Cluster are those of the Store. Files of flags and rings may lack them.
+	// Origin and Cluster come from the Store. Files of flags and rings may lack them.
 	Origin  []string `json:"origin"`
 	Cluster []byte   `json:"cluster"`
 	// Saved is a time at which the data was current. The caller of Write sets it.

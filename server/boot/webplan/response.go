@@ -53,13 +53,13 @@ type change struct {
 	Del     bool      `json:"del,omitempty"`
 }
 
-// refusal says why there are no steps.
+// refusal explains a plan without steps.
 type refusal struct {
 	Text  string `json:"text"`
 	Offer offer  `json:"offer,omitempty"`
 }
 
-// offer is what the user can do about a refusal.
+// offer is an action that avoids a refusal.
 type offer string
 
 const (

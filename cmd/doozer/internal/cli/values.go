@@ -79,7 +79,7 @@ func checkJSON(text []byte) error {
 }
 
 // conflictLine returns the line at which the first conflict of git begins, or 0. A conflict has all
-// three markers, so the underline of a heading is none.
+// three markers, so the underline of a heading doesn't count.
 func conflictLine(text []byte) (first int) {
 	markers := []string{"<<<<<<<", "=======", ">>>>>>>"}
 	n := 0

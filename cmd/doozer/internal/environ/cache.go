@@ -70,7 +70,7 @@ func (c *cache) load(db *client.Client) (variables, error) {
 	return c.good, nil
 }
 
-// keep records variables with which the program has settled.
+// keep records the variables of a program that has settled.
 func (c *cache) keep(good variables) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -132,7 +132,7 @@ func (c *command) configure(dirs, argv []string) (err error) {
 	return err
 }
 
-// run runs the program until it has ended. The error carries its status.
+// run runs the program until it exits. The error carries its status.
 func (c *command) run(ctx context.Context) error {
 	c.QueueLog()
 	first, cached, err := c.firstVariables(ctx)
@@ -156,7 +156,7 @@ func (c *command) run(ctx context.Context) error {
 	return s.run(ctx, first, cached)
 }
 
-// firstVariables returns the variables to start with, and those of the cache, if any.
+// firstVariables returns the variables to start with, and the cached ones, if any.
 func (c *command) firstVariables(ctx context.Context) (first, cached variables, err error) {
 	limited := ctx
 	if c.cache.path != "" {

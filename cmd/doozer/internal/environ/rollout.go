@@ -84,8 +84,8 @@ func (r *rollout) connect(ctx context.Context) error {
 
 // relay signals each change of f, until ctx is done or the store was rebuilt. It closes f.
 //
-// Only the keys tell a rebuilt store from another one, to which a wrong DNS record leads. So without a
-// key, relay waits for the return of its own cluster.
+// A wrong DNS record can lead to another store, and only the keys distinguish that from a rebuilt
+// one. So without a key, relay waits until the original cluster returns.
 func (c *command) relay(ctx context.Context, f *client.Follower, changed chan<- struct{}) error {
 	defer f.Close()
 	for {

@@ -19,7 +19,7 @@ type report struct {
 	running variables
 	// isSettled is set once the program has run with them for --settle. Only a change ends that.
 	isSettled bool
-	// trouble says why the last change has not succeeded. It is empty if nothing has failed.
+	// trouble is the reason that the last change failed. It is empty if nothing has failed.
 	trouble string
 }
 
@@ -70,7 +70,7 @@ func (s *supervisor) run(ctx context.Context, first, cached variables) error {
 
 // change starts the program with the next variables, and otherwise with the previous ones. If both
 // fail, something else is wrong, such as a database. It then repeats both, until the program has
-// settled or was told to end.
+// settled or exec is stopped.
 func (s *supervisor) change(ctx context.Context, previous, next variables) *process {
 	pauses := backoff.Backoff{Min: minRestartPause, Max: maxRestartPause}
 	bothHaveFailed := false
@@ -147,8 +147,7 @@ func (s *supervisor) try(ctx context.Context, v variables) *process {
 	return p
 }
 
-// hasEndedEarly reports whether the last try has ended before it settled, although nobody
-// has asked for that.
+// hasEndedEarly reports whether the last try exited by itself before it settled.
 func (s *supervisor) hasEndedEarly(ctx context.Context, p *process) bool {
 	if s.state.isSettled || ctx.Err() != nil {
 		return false
@@ -240,7 +239,7 @@ func (c *command) execute(job runner.Job) (runner.Exit, error) {
 	return guard.Run(job)
 }
 
-// signal forwards sig, unless the program has ended.
+// signal forwards sig, unless the program has exited.
 func (p *process) signal(sig os.Signal) {
 	select {
 	case p.signals <- sig:
@@ -249,7 +248,7 @@ func (p *process) signal(sig os.Signal) {
 	}
 }
 
-// describe says how the program has ended.
+// describe returns the cause of the program's exit.
 func (p *process) describe() string {
 	if p.err != nil {
 		return p.err.Error()

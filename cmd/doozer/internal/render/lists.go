@@ -12,8 +12,8 @@ import (
 // list must not affect each other. So append leaves a listEnd just behind the last element, in the
 // spare capacity. The first append to that list overwrites it, and any other makes a copy.
 
-// listEnd marks spare capacity that no longer list uses. size is that of the elements before it,
-// as spaceAfter counts it.
+// listEnd marks the start of unused capacity. size counts the elements before it, as spaceAfter
+// does.
 type listEnd struct{ size int }
 
 // endOf returns the mark behind a list, if there is one.

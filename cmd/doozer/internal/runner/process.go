@@ -87,7 +87,7 @@ func retakeTerminal(stdin any) {
 
 // ReapAsInit collects exited processes until ctx is done, if doozer is the first process of a
 // container. It then inherits the orphans of health checks and of 'docker exec', which would
-// remain as zombies. It may collect a guard too, whose status nobody needs.
+// remain as zombies. It may collect a guard too, whose status is not needed.
 func ReapAsInit(ctx context.Context) {
 	if os.Getpid() != 1 {
 		return

@@ -111,7 +111,7 @@ func (w *watchdog) stopPrograms(pids []int, now time.Duration) {
 	w.warnIfDenied()
 }
 
-// announceStop says which programs the guard stops and why, unless doozer was asked to stop
+// announceStop names the programs that the guard stops, and the reason, unless doozer was asked to stop
 // the command.
 func (w *watchdog) announceStop(pids []int) {
 	pids = slices.DeleteFunc(slices.Clone(pids), func(pid int) bool { return w.announced[pid] })
