@@ -281,7 +281,8 @@ func (p *program) printLiveState(l *restore.LiveState) {
 func (p *program) printAccess(r *restore.Restored) {
 	if len(r.Revoked) > 0 {
 		fmt.Fprintf(p.stdout, "\nThese were revoked after --to, and stay revoked:\n  %s\n", strings.Join(r.Revoked, "\n  "))
-		fmt.Fprintf(p.stdout, "To give an identity its old rule back, run this after the start:\n  doozer revert %s/NAME --to %d\n", access.Dir, r.Unrevoked)
+		fmt.Fprintf(p.stdout, "To give rights back, or a deleted identity with its credentials, run this after the start:\n"+
+			"  doozer revert %s/NAME --to %d\n", access.Dir, r.Unrevoked)
 	}
 	if len(r.Identities) > 0 {
 		fmt.Fprintf(p.stdout, `

@@ -164,29 +164,37 @@ func (l *laterRules) warn(err error) {
 	}
 }
 
-// revokeAgain removes the identities, credentials and rights from st that were revoked after moment,
+// revokeAgain removes the credentials, identities and rights from st that were revoked after moment,
 // and returns their descriptions. It adds none, because an intruder may have made them.
-func (l *laterRules) revokeAgain(st *store.Store, node string, moment time.Time) (revoked []string, err error) {
-	var ops []store.Op
+//
+// The credentials go first. So a revert to the rev unrevoked gives rights back, but no leaked token.
+func (l *laterRules) revokeAgain(st *store.Store, node string, moment time.Time) (revoked []string, unrevoked int64, err error) {
+	var deleted []string
+	var kept []*access.Rule
 	st.Each(rulePrefix+"**", func(e *store.Event) {
-		name := strings.TrimPrefix(e.Path(), rulePrefix)
-		if l.wasDeleted(name, moment) {
-			ops = append(ops, store.Op{Path: e.Path(), Del: true})
-			revoked = append(revoked, name)
-			return
-		}
-		rule := ruleVersion{text: string(e.Value())}.parse(name)
-		if changes := l.narrow(rule, moment); changes != nil {
-			ops = append(ops, store.Op{Path: e.Path(), Value: []byte(rule.Text())})
-			revoked = append(revoked, changes...)
+		if name := strings.TrimPrefix(e.Path(), rulePrefix); l.wasDeleted(name, moment) {
+			deleted = append(deleted, name)
+		} else {
+			kept = append(kept, ruleVersion{text: string(e.Value())}.parse(name))
 		}
 	})
-	for _, op := range ops {
-		if err := revoke(st, node, op); err != nil {
-			return nil, err
+	for _, step := range []narrowing{narrowProofs, narrowRights} {
+		unrevoked = st.Rev()
+		for _, rule := range kept {
+			changes := l.narrow(rule, moment, step)
+			if changes == nil {
+				continue
+			}
+			if err := revoke(st, node, store.Op{Path: rulePrefix + rule.Name, Value: []byte(rule.Text())}); err != nil {
+				return nil, 0, err
+			}
+			revoked = append(revoked, changes...)
 		}
 	}
-	return revoked, nil
+	if err := revokeRules(st, node, deleted); err != nil {
+		return nil, 0, err
+	}
+	return slices.Sorted(slices.Values(append(revoked, deleted...))), unrevoked, nil
 }
 
 // wasDeleted reports whether a timeline has deleted a rule after moment, and ends without it.
@@ -197,22 +205,18 @@ func (l *laterRules) wasDeleted(name string, moment time.Time) bool {
 	})
 }
 
-// narrow takes from rule what was revoked after moment, and describes that.
-func (l *laterRules) narrow(rule *access.Rule, moment time.Time) []string {
-	last := l.own.last(rule.Name).parse(rule.Name)
-	changes := append(narrowProofs(rule, rule, last), rule.Narrow(last)...)
+// narrowing takes from rule what it shares with before and last lacks, and describes that.
+type narrowing func(rule, before, last *access.Rule) (changes []string)
+
+// narrow applies step to rule for each change after moment, and describes the result.
+func (l *laterRules) narrow(rule *access.Rule, moment time.Time, step narrowing) []string {
+	changes := step(rule, rule, l.own.last(rule.Name).parse(rule.Name))
 	for _, log := range l.others {
 		versions := log[rule.Name]
 		last := log.last(rule.Name).parse(rule.Name)
 		for i := 1; i < len(versions); i++ {
-			if versions[i].time <= moment.UnixNano() || !versions[i-1].exists {
-				continue
-			}
-			before := versions[i-1].parse(rule.Name)
-			changes = append(changes, narrowProofs(rule, before, last)...)
-			before.Narrow(rule) // only the rights that both have can be lost
-			if before.Narrow(last) != nil {
-				changes = append(changes, rule.Narrow(last)...)
+			if versions[i].time > moment.UnixNano() && versions[i-1].exists {
+				changes = append(changes, step(rule, versions[i-1].parse(rule.Name), last)...)
 			}
 		}
 	}
@@ -220,6 +224,16 @@ func (l *laterRules) narrow(rule *access.Rule, moment time.Time) []string {
 		changes[i] = rule.Name + ": " + what
 	}
 	return changes
+}
+
+// narrowRights narrows rule to the rights of last, if last lacks one that rule shares with before.
+func narrowRights(rule, before, last *access.Rule) (changes []string) {
+	shared := *before
+	shared.Narrow(rule)
+	if shared.Narrow(last) == nil {
+		return nil
+	}
+	return rule.Narrow(last)
 }
 
 // narrowProofs makes each credential that rule shares with before end no later than it does in

@@ -26,14 +26,20 @@ import (
 // filesOf returns the values of the files that match glob in a restored data directory.
 func filesOf(t *testing.T, dir, glob string) map[string]string {
 	t.Helper()
+	values := map[string]string{}
+	storeOf(t, dir).Each(glob, func(e *store.Event) { values[e.Path()] = string(e.Value()) })
+	return values
+}
+
+// storeOf returns the store in a restored data directory.
+func storeOf(t *testing.T, dir string) *store.Store {
+	t.Helper()
 	db, err := checkpoint.Open(filepath.Join(dir, datadir.StateFile), checkpoint.Options{})
 	must(t, err)
 	defer db.Close()
 	st, err := state.LoadRecords(nil, db.Meta().Index, db.Load)
 	must(t, err)
-	values := map[string]string{}
-	st.Each(glob, func(e *store.Event) { values[e.Path()] = string(e.Value()) })
-	return values
+	return st
 }
 
 // TestRestoreToEarlierMoment restores the moment before some credentials were revoked. The
@@ -197,5 +203,13 @@ func TestSecondRestore(t *testing.T) {
 	}
 	if want := []string{"again", "back", "demoted", "new", "rotated"}; !slices.Equal(r.Identities, want) {
 		t.Errorf("kept %q, want %q", r.Identities, want)
+	}
+	// The way back leads to the old rights, but not to a revoked credential.
+	e, failure := storeOf(t, o.DataDir).Get(access.Dir+"/demoted", r.Unrevoked)
+	if failure != nil {
+		t.Fatal(failure)
+	}
+	if got, want := string(e.Value()), "cert   e\nwrite  /a\n"; got != want {
+		t.Errorf("the rule at rev %d is %q, want %q", r.Unrevoked, got, want)
 	}
 }
