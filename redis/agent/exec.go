@@ -281,7 +281,8 @@ func (a *Agent) follow(ctx context.Context, addr string) error {
 // less data.
 //
 // An old master that can't follow yet disconnects its clients. They would otherwise stay, and get
-// errors, because the other agents may be unable to reach it too.
+// errors, because the other agents may be unable to reach it too. A master that an operator has
+// opened by hand serves its clients, and keeps them.
 func (a *Agent) checkMaster(ctx context.Context, v *failover.View) error {
 	r := &v.Register
 	in, err := a.redis.infoAt(ctx, r.Addr, "replication")
@@ -291,7 +292,7 @@ func (a *Agent) checkMaster(ctx context.Context, v *failover.View) error {
 	if err == nil {
 		return nil
 	}
-	if a.state.own.Master {
+	if a.state.own.Master && !a.state.info.ungated() {
 		_ = a.redis.killClients(ctx) // the next attempt repeats it
 	}
 	return fmt.Errorf("follow %s: %w", r.Addr, err)

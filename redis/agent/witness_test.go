@@ -195,21 +195,29 @@ func TestNewReplicationID(t *testing.T) {
 	g.awaitMaster(v.Epoch)
 }
 
-// An old master that can't reach its successor sends its clients away. A replica keeps them.
+// An old master that can't reach its successor sends its clients away. Other servers keep them.
 func TestClientsLeaveStrandedMaster(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
 	gone, block := forward(t, server.Addr)
 	block()
 	v := &failover.View{Register: failover.Register{State: failover.Running, Addr: gone}}
-	for _, wasMaster := range []bool{false, true} {
-		a := &Agent{env: testEnv(t, replica.Target{Addr: server.Addr}), state: &state{own: policy.Own{Master: wasMaster}}}
+	gated := info{"min_slaves_good_slaves": "0"}
+	for name, c := range map[string]struct {
+		state *state
+		leave bool
+	}{
+		"replica":          {&state{info: gated}, false},
+		"old master":       {&state{info: gated, own: policy.Own{Master: true}}, true},
+		"promoted by hand": {&state{own: policy.Own{Master: true}}, false},
+	} {
+		a := &Agent{env: testEnv(t, replica.Target{Addr: server.Addr}), state: c.state}
 		before := server.Do("CLIENT", "ID")
 		if err := a.checkMaster(t.Context(), v); err == nil {
 			t.Fatal("the master is reachable")
 		}
-		if left := server.Do("CLIENT", "ID") != before; left != wasMaster {
-			t.Errorf("old master: %v; its client was disconnected: %v", wasMaster, left)
+		if left := server.Do("CLIENT", "ID") != before; left != c.leave {
+			t.Errorf("%s: its client was disconnected: %v, want %v", name, left, c.leave)
 		}
 	}
 }

@@ -143,14 +143,14 @@ func staleFaults() []fault {
 				t.decided = true
 				writes := 0
 				for began := time.Now(); time.Since(began) < outage; writes++ {
-					m.redis.Do("INCR", "by-hand")
+					m.redis.Do("SADD", "by-hand", writes) // Do may repeat a command
 					t.pace.wait(t.t.Context(), slowEvery)
 				}
 				t.store.start()
 				t.until("the agents confirm the master", func() bool { return t.master() == m.name })
 				t.startAll()
 				t.awaitRecovery()
-				if got := t.old.redis.Do("GET", "by-hand"); got != fmt.Sprint(writes) {
+				if got := t.old.redis.Do("SCARD", "by-hand"); got != fmt.Sprint(writes) {
 					t.t.Errorf("%s of %d writes remain", got, writes)
 				}
 			},
