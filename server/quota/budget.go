@@ -4,8 +4,12 @@ import (
 	"context"
 	"runtime"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/wire"
 )
 
 // budget is a resource for which calls wait in order of arrival. That of an identity is a
@@ -89,6 +93,28 @@ func (h *Share) InTurn(ctx context.Context, compute func()) error {
 		defer h.turns.release(1)
 	}
 	compute()
+	return nil
+}
+
+const (
+	// nodePlans is the number of plans that a node makes at once. Requests have enough memory for
+	// the largest plans of that many identities.
+	nodePlans = 2
+	// planWait limits the wait for a turn, so that a plan keeps half of its time.
+	planWait = 5 * time.Second
+)
+
+// PlanInTurn calls plan when h makes no other plan, or returns an error if that takes too long.
+// The Hold of a plan grows in steps, so several plans could use up the memory before any is
+// complete. plan must not wait for a client.
+func (h *Share) PlanInTurn(ctx context.Context, plan func()) *doozerpb.Error {
+	ctx, cancel := context.WithTimeout(ctx, planWait)
+	defer cancel()
+	if h.plans.take(ctx, 1) != nil {
+		return wire.Overloaded("the node is busy with other previews; nothing was done")
+	}
+	defer h.plans.release(1)
+	plan()
 	return nil
 }
 

@@ -42,6 +42,7 @@ type Shares struct {
 	heap       heap
 	audit      *audit.Recorder
 	byIdentity sync.Map // identity to *Share; has each identity that has called since the start
+	plans      *budget  // see Share.PlanInTurn
 	node       *Share   // the sum of all shares, and the share of callers without an identity
 
 	// Unidentified is the share of all connections without a known key.
@@ -64,12 +65,13 @@ type Share struct {
 	steps         *budget      // of heavy writes; see Limits.ProposalSteps
 	turns         *budget      // see InTurn
 	jsonTurns     *budget      // see Reservation.WriteJSON; much shorter than other turns
+	plans         *budget      // see PlanInTurn
 	requestBytes  atomic.Int64 // see Limits.RequestBytes
 }
 
 // NewShares returns Shares of l. clock returns a monotonic time in nanoseconds.
 func NewShares(l *Limits, clock func() int64, r *audit.Recorder) *Shares {
-	s := &Shares{limits: l, clock: clock, heap: heap{room: memory.Room}, audit: r}
+	s := &Shares{limits: l, clock: clock, heap: heap{room: memory.Room}, audit: r, plans: newBudget(nodePlans, nil)}
 	s.node = &Share{
 		of:            s,
 		responses:     newBudget(l.nodeResponseBytes(), nil),
@@ -77,6 +79,7 @@ func NewShares(l *Limits, clock func() int64, r *audit.Recorder) *Shares {
 		steps:         newBudget(l.ProposalSteps, nil),
 		turns:         newBudget(identityTurns()+1, nil),
 		jsonTurns:     newBudget(identityTurns(), nil),
+		plans:         newBudget(1, s.plans),
 	}
 	s.Unidentified = s.newShare("callers without a known key")
 	return s
@@ -90,6 +93,7 @@ func (s *Shares) newShare(identity string) *Share {
 		steps:         newBudget(s.limits.ProposalSteps/2, s.node.steps),
 		turns:         newBudget(identityTurns(), s.node.turns),
 		jsonTurns:     newBudget(identityTurns(), s.node.jsonTurns),
+		plans:         newBudget(1, s.plans),
 	}
 }
 

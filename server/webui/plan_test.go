@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
@@ -121,6 +122,17 @@ func TestPlansCountInQuota(t *testing.T) {
 		if status, body := getPlan(t, c, "ann", revert); status != http.StatusOK || len(body) < 7<<20 {
 			t.Errorf("after these plans: %d %.100s", status, body)
 		}
+
+		// These plans would use up the memory together, before any of them is complete.
+		var wg sync.WaitGroup
+		for range 8 {
+			wg.Go(func() {
+				if status, body := getPlan(t, c, "ann", fmt.Sprint("undo=", bad)); !strings.Contains(body, "too large for the page") {
+					t.Errorf("one of 8 plans at once: %d %.100s", status, body)
+				}
+			})
+		}
+		wg.Wait()
 	})
 }
 

@@ -28,7 +28,7 @@ import (
 	"github.com/doozer-store/doozer/server/wire"
 )
 
-// timeout limits the reads of a plan. The page waits a little longer.
+// timeout limits the wait for a turn and the reads of a plan. The page waits a little longer.
 const timeout = 10 * time.Second
 
 // Planner serves the plans of a node.
@@ -37,15 +37,18 @@ type Planner struct{ Node server.Local }
 // Plan writes the plan for req to w, as JSON. It writes nothing if it returns an error, which is
 // a gRPC error.
 func (p Planner) Plan(ctx context.Context, req httpapi.PlanRequest, w io.Writer) error {
-	memory := &memory{hold: p.Node.Gate().ShareOf(ctx).NewHold()}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	share := p.Node.Gate().ShareOf(ctx)
+	memory := &memory{hold: share.NewHold()}
 	defer memory.release()
 	j := &job{PlanRequest: req, planner: undo.Planner{Timeout: timeout, Live: undo.NoLiveState}}
 	if req.Undo != 0 {
 		j.out.Revs = fmt.Sprint(req.Undo)
 	}
-	err := memory.reserve(clientBytes)
-	if err == nil {
-		err = p.run(ctx, j, memory)
+	var err error
+	if refusal := share.PlanInTurn(ctx, func() { err = p.run(ctx, j, memory) }); refusal != nil {
+		return wire.Status(refusal)
 	}
 	if overloaded, ok := errors.AsType[*overloadedError](err); ok {
 		return wire.Status(overloaded.refusal)
@@ -62,8 +65,9 @@ func (p Planner) Plan(ctx context.Context, req httpapi.PlanRequest, w io.Writer)
 
 // run connects j to the node as the caller of ctx, and makes its plan.
 func (p Planner) run(ctx context.Context, j *job, memory *memory) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
+	if err := memory.reserve(clientBytes); err != nil {
+		return err
+	}
 	dial, stop := p.Node.Pipe(ctx)
 	defer stop()
 	db, err := client.Open(ctx, "doozer:?ca=127.0.0.1:1&stay=named", client.WithDialOptions(dial...)) // the pipe ignores the address
