@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -48,22 +49,36 @@ func (e *env) txn(ctx context.Context, t client.Txn) (int64, error) {
 // again.
 var ErrStoreReplaced = client.ErrReplaced
 
-// replacedEvery is the interval at which an agent without contact to the store
-// checks whether the store was replaced.
-const replacedEvery = time.Second
+const (
+	// replacedEvery is the interval at which an agent without contact to the store
+	// checks whether the store was replaced.
+	replacedEvery = time.Second
+	// goneAfter is the time after which the unreachable nodes count as gone if a node of
+	// another cluster responds. A new cluster may have fewer nodes, or use other addresses.
+	// The client would wait for them forever, and the group would have no failover.
+	goneAfter = 30 * time.Second
+)
 
-// awaitReplacement checks the store while the view is outdated. It returns the client's
-// ErrStoreReplaced, or nil when ctx is done.
+// awaitReplacement checks the store while the view is outdated. It returns
+// ErrStoreReplaced once the store was replaced, or nil when ctx is done.
 func (e *env) awaitReplacement(ctx context.Context) error {
+	var since time.Time // since when a node of another cluster has responded
 	for sleep.For(ctx, replacedEvery) == nil {
-		if e.f.View().Fresh {
-			continue
+		var err error
+		if !e.f.View().Fresh {
+			call, cancel := context.WithTimeout(ctx, callLimit)
+			_, err = e.cfg.Store.Get(call, e.paths.Conf())
+			cancel()
 		}
-		call, cancel := context.WithTimeout(ctx, callLimit)
-		_, err := e.cfg.Store.Get(call, e.paths.Conf())
-		cancel()
-		if errors.Is(err, ErrStoreReplaced) {
+		switch {
+		case errors.Is(err, ErrStoreReplaced):
 			return err
+		case !errors.Is(err, client.ErrWrongCluster):
+			since = time.Time{}
+		case since.IsZero():
+			since = time.Now()
+		case time.Since(since) >= goneAfter:
+			return fmt.Errorf("%w: %v", ErrStoreReplaced, err)
 		}
 	}
 	return nil

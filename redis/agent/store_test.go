@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // TestFullStore checks that one failover after another succeeds in a full store, and is
@@ -96,6 +100,55 @@ func TestReplacedStore(t *testing.T) {
 	if _, err := m.redis.Try("SET", "a", "1"); err == nil {
 		t.Error("a Redis without an agent accepts writes")
 	}
+}
+
+// TestSmallerStore checks that an agent notices a new store that lacks some nodes of the old one,
+// but only if that store stays.
+func TestSmallerStore(t *testing.T) {
+	t.Parallel()
+	doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
+		db := c.Client()
+		f, err := failover.Follow(t.Context(), db, "g")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		paths, _ := failover.PathsOf("g") // Follow has accepted the name
+		e := &env{cfg: Config{Store: db}, paths: paths, f: f}
+		ended := make(chan error, 1)
+		go func() { ended <- e.awaitReplacement(t.Context()) }()
+
+		nodes := c.Nodes()
+		for _, n := range nodes {
+			n.Crash()
+			if err := os.RemoveAll(n.Dir()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, n := range nodes {
+			n.Restart()
+		}
+		nodes[0].WaitReady()
+		nodes[1].Crash()
+		nodes[2].Crash()
+		for range 3 {
+			simtime.Sleep(15 * time.Second)
+			nodes[0].Crash()
+			simtime.Sleep(time.Minute)
+			nodes[0].Restart()
+		}
+		if len(ended) > 0 {
+			t.Fatalf("after brief answers of the other cluster: %v", <-ended)
+		}
+		select {
+		case err := <-ended:
+			if !errors.Is(err, ErrStoreReplaced) {
+				t.Error(err)
+			}
+		case <-time.After(time.Minute):
+			t.Error("the agent still waits for the old cluster")
+		}
+	})
 }
 
 // TestSeenRev checks that each write of a failover's record has a recent rev. With an old one,
