@@ -98,11 +98,7 @@ func Doomed(s Situation, c Contact) bool {
 		stat := &v.Nodes[i].Stat
 		stat.NoMaster = stat.NoMaster || stat.MissedMaster
 	}
-	from := s.cutOff()
-	if len(from) == 0 {
-		return false
-	}
-	_, stays := s.keepRole(from)
+	_, stays := s.keepRole(s.cutOff())
 	return !stays
 }
 

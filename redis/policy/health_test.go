@@ -106,6 +106,8 @@ func TestDoomed(t *testing.T) {
 		{"the same, but one acknowledges", Contact{}, func(*Situation) {}, false},
 		{"the same in a slow command", missed, func(s *Situation) { s.Own.Slow = true }, false},
 		{"the same soon after a failover", missed, func(s *Situation) { s.View.Conf.FlapMs, s.SinceAuto = 60_000, time.Second }, false},
+		{"the same in sync mode", missed, func(s *Situation) { s.View.Conf.Sync = 1 }, true},
+		{"the same, but one has restarted", missed, func(s *Situation) { s.View.Conf.Sync, s.View.Nodes[1].Stat.RunID = 1, "new" }, false},
 		{"missed by one", missed, func(s *Situation) { s.View.Nodes[1].Stat.MissedMaster = false }, false},
 		{"missed by no majority", missed, func(s *Situation) { s.View.Nodes[2].Alive = false }, false},
 	} {
