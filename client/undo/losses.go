@@ -6,10 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
-	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
@@ -38,18 +35,19 @@ type conflict struct {
 	file  *client.File // a state that is lost, even if the log lacks it; nil if it was deleted
 }
 
-// fewLogs is the number of files up to which their own logs are read, instead of their directory's.
+// fewLogs is the number of files up to which their own logs are read. Only those have a file's part
+// of a transaction that the history has thinned. But each log costs the node a scan of its history.
 const fewLogs = 16
 
-// readLosses returns the changes of conflicts up to now, except at the revs in undone.
-func (c *Planner) readLosses(ctx context.Context, now tree.Moment, conflicts map[string]conflict, undone tree.Revs) (Losses, error) {
+// readLosses returns the changes of conflicts up to now, except at the revs in undone. The
+// conflicts were found among the files of scope.
+func (c *Planner) readLosses(ctx context.Context, now tree.Moment, scope []fileset.Files, conflicts map[string]conflict, undone tree.Revs) (Losses, error) {
 	if len(conflicts) == 0 {
 		return nil, nil
 	}
 	lost := Losses{}
-	read := func(glob string, from int64) error {
-		log := c.LogOf(ctx, now.DB, fileset.Files{Globs: []string{glob}})
-		for ev, err := range log(client.From(from), client.To(now.Rev), client.NoValues()) {
+	read := func(files fileset.Files, from int64) error {
+		for ev, err := range c.LogOf(ctx, now.DB, files)(client.From(from), client.To(now.Rev), client.NoValues(), client.Thinned(func(int64) {})) {
 			if err != nil {
 				return err
 			}
@@ -64,30 +62,28 @@ func (c *Planner) readLosses(ctx context.Context, now tree.Moment, conflicts map
 		}
 		return nil
 	}
-	paths := slices.Sorted(maps.Keys(conflicts))
-	unread := paths
-	if len(paths) > fewLogs {
-		first := slices.MinFunc(paths, func(a, b string) int { return cmp.Compare(conflicts[a].since, conflicts[b].since) })
-		switch err := read(globAround(paths), conflicts[first].since); {
-		case err == nil:
-			unread = nil
-		case !errors.Is(err, client.ErrTooLate) && !errors.Is(err, client.ErrDenied):
-			return nil, err
-		}
+	first := now.Rev
+	var own []fileset.Files
+	for path, found := range conflicts {
+		first = min(first, found.since)
+		own = append(own, fileset.Files{Globs: []string{path}})
 	}
-	for _, p := range unread {
-		delete(lost, p)
-		err := read(p, conflicts[p].since)
+	if len(own) <= fewLogs {
+		scope = own
+	}
+	for _, files := range scope {
+		err := read(files, first)
 		if errors.Is(err, client.ErrTooLate) { // read what remains
-			delete(lost, p)
-			err = read(p, 0)
+			err = read(files, 0)
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, client.ErrDenied) { // a rule may except all files of a glob
 			return nil, err
 		}
 	}
-	for _, p := range paths {
-		lost[p] = conflicts[p].addTo(lost[p])
+	for path, found := range conflicts {
+		changes := lost[path] // globs may overlap
+		slices.SortFunc(changes, func(a, b Change) int { return cmp.Compare(a.Rev, b.Rev) })
+		lost[path] = found.addTo(slices.CompactFunc(changes, func(a, b Change) bool { return a.Rev == b.Rev }))
 	}
 	return lost, nil
 }
@@ -105,13 +101,4 @@ func (c conflict) addTo(logged []Change) []Change {
 		return logged
 	}
 	return slices.Insert(logged, i, changeOf(c.file, false))
-}
-
-// globAround returns the glob of the deepest directory that has all paths, which are in byte order.
-func globAround(paths []string) string {
-	dir := path.Dir(paths[0])
-	for dir != "/" && !strings.HasPrefix(paths[len(paths)-1], dir+"/") {
-		dir = path.Dir(dir)
-	}
-	return strings.TrimSuffix(dir, "/") + "/**"
 }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"net"
 	"slices"
 
 	"github.com/doozer-store/doozer/client"
@@ -45,10 +44,7 @@ func (all allSeries) add(ev *client.Event, isNew bool) {
 		r.Part = 1
 		r.First = ev.Rev
 	}
-	id := seriesID{r.First, ev.Author}
-	if host, _, err := net.SplitHostPort(ev.Author); err == nil { // the port differs between connections
-		id.author = host
-	}
+	id := seriesID{r.First, Who(ev.Author)}
 	if all[id] == nil && isNew {
 		all[id] = &series{revs: map[int]int64{}}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
@@ -179,4 +180,50 @@ func TestPreviewNamesEveryLoss(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestPreviewReadsFewLogs checks that the losses of many files don't cost a log for each, if a busy
+// file has thinned the history, or if the key may read only some directories.
+func TestPreviewReadsFewLogs(t *testing.T) {
+	withKeys(t, smallHistory, func(t *testing.T, n *clitest.Node) {
+		clitest.Step{Line: "access add ann --write '/a/**' --write '/b/**' --write '/b/*' --out ann.key"}.On(t, n)
+		load := func(value string) int64 {
+			clitest.Step{Line: "load - --overwrite -a ann.key", Stdin: dumpOf("/a", 20, value) + dumpOf("/b", 20, value), Stdout: ".*", Stderr: ".*"}.On(t, n)
+			return currentRev(t, n.DB)
+		}
+		n.Write(t, "/a/busy", "0")
+		load("good")
+		bad := load("bad")
+		load("better")
+		load("best")
+		for range 150 {
+			n.Write(t, "/a/busy", "1")
+		}
+		var logs atomic.Int64
+		n.Intercept(func(m any) {
+			if _, ok := m.(*doozerpb.LogRequest); ok {
+				logs.Add(1)
+			}
+		})
+		for _, line := range []string{"undo --overwrite --only /a --only /b", "undo --overwrite -a ann.key", "revert /a --partial --to"} {
+			losses := fmt.Sprintf(`.*/a/0000 was changed by ann at \S+ \(rev %d\)[^\n]* at rev %d\n.*`, bad+2, bad+1)
+			clitest.Step{Line: fmt.Sprint(line, " ", bad, " --dry-run"), Stdout: "set .*", Stderr: losses}.On(t, n)
+			if count := logs.Swap(0); count == 0 || count >= 20 {
+				t.Errorf("%s has read %d logs", line, count)
+			}
+		}
+	})
+}
+
+// TestPreviewAbridgesBusyFile checks that a program's changes take one short line.
+func TestPreviewAbridgesBusyFile(t *testing.T) {
+	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+		bad := n.Write(t, "/a", "bad")
+		for range 300 {
+			n.Write(t, "/a", "later")
+			n.Write(t, "/b", "")
+		}
+		losses := `[^\n]* at rev (\d+ ){99}\.\.\. \d+\n[^\n]*nothing was undone[^\n]*\n`
+		clitest.Step{Line: fmt.Sprint("undo ", bad), Status: cli.StatusCondition, Stderr: losses}.On(t, n)
+	})
 }
