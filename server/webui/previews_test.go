@@ -19,7 +19,7 @@ import (
 	"github.com/doozer-store/doozer/server/access"
 )
 
-// TestPreviews checks that undo and restore show all that they do, and do all that they say.
+// TestPreviews checks that undo and restore make exactly the changes that they show.
 func TestPreviews(t *testing.T) {
 	need.NoRace(t, "the browser is another process")
 	t.Parallel()
@@ -36,6 +36,7 @@ func TestPreviews(t *testing.T) {
 		{"farDifferences", (*team).farDifferences},
 		{"slowUndo", (*team).slowUndo},
 		{"createdMeanwhile", (*team).createdMeanwhile},
+		{"busyNeighbor", (*team).busyNeighbor},
 		{"inTheWay", (*team).inTheWay},
 		{"randomLikeTheVerb", (*team).randomLikeTheVerb},
 	} {
@@ -149,7 +150,7 @@ func (m *team) exceptedFile() {
 	}
 }
 
-// twoDeletions checks that a deletion is not mistaken for the end of the one before it.
+// twoDeletions checks that a deletion is not mistaken for the end of the previous deletion.
 func (m *team) twoDeletions() {
 	m.load("/d/old", 128, "v")
 	m.set("/d/last", "v")
@@ -256,6 +257,35 @@ func (m *team) createdMeanwhile() {
 	}
 }
 
+// busyNeighbor writes to a directory just before its restore. Only a new value stops that.
+func (m *team) busyNeighbor() {
+	m.set("/n/status", "ok")
+	good := m.set("/n/a", "one")
+	for _, status := range []string{"ok", "down"} {
+		m.set("/n/a", "two")
+		m.goTo(fmt.Sprint("/n?at=", good))
+		m.click("button", "Restore this directory")
+		m.shows("dialog", "two → one")
+		m.do(`{
+			const real = fetch
+			window.resume = null
+			fetch = (url, options) => !String(url).includes('v1/txn') ? real(url, options) :
+				new Promise(go => { resume = go; fetch = real }).then(() => real(url, options))
+		}`)
+		m.accept()
+		m.until("resume")
+		m.set("/n/status", status)
+		m.do("resume()")
+		if status == "ok" {
+			m.until("!document.querySelector('dialog')")
+			m.expectFile("/n/a", "one")
+			continue
+		}
+		m.shows("dialog", "Someone has just changed", "down → ok")
+		m.expectFile("/n/a", "two")
+	}
+}
+
 // inTheWay undoes deletions of paths that have changed between file and directory since.
 func (m *team) inTheWay() {
 	for _, tt := range [][3]string{{"/p", "/p/x", "/p is a directory now"}, {"/q/x", "/q", "is a file now"}} {
@@ -328,8 +358,8 @@ func (m *team) acceptAnyPlan() {
 	m.do("document.querySelector('dialog')?.close()")
 }
 
-// randomHistory makes some transactions, and returns the rev of one that has changed /u/a. Those
-// of the user stay in /u.
+// randomHistory makes some transactions, and returns a rev that changed /u/a. The user's
+// transactions stay in /u.
 func (m *team) randomHistory(r *rand.Rand, user string) (rev int64) {
 	m.transact("/u/keep= /v/keep=") // the directories always exist
 	exists := map[string]bool{}
