@@ -83,6 +83,8 @@ func (r *response) refuse(err error) {
 		r.Refusal.Offer = part.Offer
 	case refused != nil && (refused.Cause == undo.MayHideFiles || refused.Cause == undo.OnlyAPart):
 		r.Refusal.Offer = offerMine
+	case refused != nil && (refused.Cause == undo.LostChanges || refused.Cause == undo.LostVersion):
+		r.Refusal.Text += "; to get single files back, restore them from their history"
 	case errors.Is(err, errTooLarge), errors.Is(err, tree.ErrNeedsBatches):
 		r.Refusal = &refusal{"this change is too large for the page", offerCommand}
 	case errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, client.ErrNoQuorum):
