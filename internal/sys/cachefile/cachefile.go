@@ -18,6 +18,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -149,6 +150,7 @@ func (f File) Write(c Content) error {
 	if len(sum)+1+len(body) > maxSize {
 		return fmt.Errorf("%s would have more than %d MiB", f.path, maxSize>>20)
 	}
+	f.removeLeftovers()
 	temp, err := os.CreateTemp(filepath.Dir(f.path), filepath.Base(f.path)+".*.tmp")
 	if err != nil {
 		return &fs.PathError{Op: "write", Path: f.path, Err: errors.Unwrap(err)}
@@ -157,6 +159,26 @@ func (f File) Write(c Content) error {
 		_, err := fmt.Fprintf(w, "%s\n%s", sum, body)
 		return err
 	})
+}
+
+// tempSuffix matches what Write adds to the name of a file for its temporary file.
+var tempSuffix = regexp.MustCompile(`^\.\d+\.tmp$`)
+
+// leftoverAge is the age from which a temporary file no longer belongs to another program's Write.
+const leftoverAge = time.Minute
+
+// removeLeftovers deletes the temporary files that crashes have left. The next Write tries again.
+func (f File) removeLeftovers() {
+	dir := filepath.Dir(f.path)
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if suffix, ok := strings.CutPrefix(e.Name(), filepath.Base(f.path)); !ok || !tempSuffix.MatchString(suffix) {
+			continue
+		}
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) >= leftoverAge {
+			_ = os.Remove(filepath.Join(dir, e.Name()))
+		}
+	}
 }
 
 // Remove deletes the file if it exists. Call it when the store denies access: otherwise the

@@ -53,6 +53,29 @@ func TestWriteReplacesTheFile(t *testing.T) {
 	}
 }
 
+func TestWriteRemovesLeftovers(t *testing.T) {
+	dir := t.TempDir()
+	leave := func(pattern string, age time.Duration) string {
+		temp, err := os.CreateTemp(dir, pattern)
+		must(t, err)
+		must(t, temp.Close())
+		must(t, os.Chtimes(temp.Name(), time.Time{}, time.Now().Add(-age)))
+		return temp.Name()
+	}
+	stays := map[string]bool{
+		leave("copy.*.tmp", time.Hour):     false,
+		leave("copy.*.tmp", 0):             true, // another program is writing it
+		leave("copy.old.*.tmp", time.Hour): true,
+		leave("notes.*.tmp", time.Hour):    true,
+	}
+	must(t, New(filepath.Join(dir, "copy"), "notes", nil).Write(&note{}))
+	for path, want := range stays {
+		if _, err := os.Stat(path); (err == nil) != want {
+			t.Errorf("%s: %v; want it to stay: %t", path, err, want)
+		}
+	}
+}
+
 func TestAnyDamageIsDetected(t *testing.T) {
 	f := New(filepath.Join(t.TempDir(), "copy"), "notes", nil)
 	must(t, f.Write(&note{Text: "text"}))
