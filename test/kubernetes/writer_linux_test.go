@@ -106,12 +106,26 @@ func (n namespace) observe(f func(namespace)) (trouble []event) {
 }
 
 // missing returns the writes whose files the store lacks.
-func (n namespace) missing(writes []event) []event {
-	stored := map[string]bool{}
-	for _, name := range strings.Fields(n.run(inPod + "ls /load")) {
-		stored[path.Join("/load", name)] = true
-	}
-	return slices.DeleteFunc(slices.Clone(writes), func(w event) bool { return stored[w.detail] })
+//
+// kubectl exec may cut off the output and still exit with 0 (kubernetes/kubernetes#124571). So the
+// exit status of stat must confirm that the last of these files is missing.
+func (n namespace) missing(writes []event) (lacked []event) {
+	n.retry(func() error {
+		stored := map[string]bool{}
+		for _, name := range strings.Fields(n.run(inPod + "ls /load")) {
+			stored[path.Join("/load", name)] = true
+		}
+		lacked = slices.DeleteFunc(slices.Clone(writes), func(w event) bool { return stored[w.detail] })
+		if len(lacked) == 0 {
+			return nil
+		}
+		last := slices.MaxFunc(lacked, func(a, b event) int { return strings.Compare(a.detail, b.detail) })
+		if _, err := n.try(inPod+"stat %s", last.detail); err == nil {
+			return errors.New("ls omits " + last.detail + ", which exists")
+		}
+		return nil
+	})
+	return lacked
 }
 
 // checkFiles checks that the store has the files of writes that were acknowledged before the call.
