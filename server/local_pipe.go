@@ -14,9 +14,9 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// Pipe returns the options with which a Go client reaches this node in memory, as the caller of
-// ctx, a result of WithCaller. Its calls are authorized, limited and audited like those on the
-// client port. stop closes the pipe.
+// Pipe returns options that connect a Go client to this node in memory. The client acts as the
+// caller of ctx, a result of WithCaller. Its calls are authorized, limited and audited like calls
+// on the client port. stop closes the pipe.
 func (l Local) Pipe(ctx context.Context) (opts []grpc.DialOption, stop func()) {
 	caller, _ := peer.FromContext(ctx)
 	lis := bufconn.Listen(pipeBuffer)

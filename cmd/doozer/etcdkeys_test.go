@@ -45,7 +45,7 @@ func TestTemplateThatMissesEtcdKeys(t *testing.T) {
 	})
 }
 
-// No command that keeps a value turns a key with a lease into one that never expires.
+// A command that keeps a key's value also keeps its lease.
 func TestKeysKeepTheirLease(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		n.Write(t, "/etcd/app/limit=", "10")

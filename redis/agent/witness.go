@@ -91,7 +91,7 @@ func (w *witness) check(ctx context.Context, v *failover.View) sighting {
 
 // onlyNamesFail reports whether err comes from a resolver that finds no other server either, while
 // the master still answers where it last did. Clients could not find a successor then. A group
-// of two has no other name to compare with, and its one report deposes nobody.
+// of two has no other name to compare with, and its one report can't depose the master.
 func (w *witness) onlyNamesFail(ctx context.Context, v *failover.View, err error) bool {
 	r := &v.Register
 	if _, ok := errors.AsType[*net.DNSError](err); !ok || w.resolved[r.Addr] == "" || len(v.Nodes) < 3 {

@@ -22,7 +22,7 @@ const (
 	simOffsetIn = 5000 // the interval at which agents publish their offsets
 )
 
-// simContact is what an agent knows about the others.
+// simContact holds an agent's knowledge of the others.
 type simContact struct {
 	storeless bool // its host can't reach the store
 	validFrom int  // when its session last became valid

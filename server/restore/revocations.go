@@ -53,7 +53,7 @@ func (log ruleLog) last(name string) (v ruleVersion) {
 	return v
 }
 
-// parse returns the rule in v. One that is deleted or invalid admits nobody.
+// parse returns the rule in v. A deleted or invalid rule admits no caller.
 func (v ruleVersion) parse(name string) *access.Rule {
 	rule, err := access.Parse(name, v.text)
 	if err != nil {
@@ -226,7 +226,7 @@ func (l *laterRules) narrow(rule *access.Rule, moment time.Time, step narrowing)
 	return changes
 }
 
-// narrowRights narrows rule to the rights of last, if last lacks one that rule shares with before.
+// narrowRights narrows rule to the rights of last, if last lacks a right that rule shares with before.
 func narrowRights(rule, before, last *access.Rule) (changes []string) {
 	shared := *before
 	shared.Narrow(rule)

@@ -155,7 +155,7 @@ func (c *comparison) redisMethod() string {
 	}
 	text := fmt.Sprintf(`Three servers of %s. Trials of each fault: %d, so rare losses and delays may not show.
 		The outage (median / worst trial) is the longest time without a write; in a cut, on another server.
-		Lost writes are those of a client that follows the master, in all trials together. The last two columns
+		Lost writes come from a client that follows the master, in all trials together. The last two columns
 		are the longest times in which lost writes were acknowledged, and in which two servers accepted writes.
 		Doozer has its defaults. Sentinel has a down-after-milliseconds of 1000, not the default of 30,000.
 		"With lag 1" adds min-replicas-to-write 1 and min-replicas-max-lag 1.`, server, c.trials)

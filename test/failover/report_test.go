@@ -97,7 +97,7 @@ type summary struct {
 	Trials, Failed, Tilted             int
 	FirstWrite, NoWrite, Two           [2]time.Duration
 	Acked, Lost, StuckAcked, StuckLost int
-	// LostFor and StuckLostFor are those of the worst trial.
+	// LostFor and StuckLostFor come from the worst trial.
 	LostFor, StuckLostFor time.Duration
 }
 

@@ -37,7 +37,7 @@ func TestHelperOfFailedLeader(t *testing.T) {
 			}})
 			tr.run()
 			tr.await("doozer names the helper", func() bool {
-				return strings.Contains(tr.read("output"), "(server), because dash has ended with status ")
+				return strings.Contains(tr.read("output"), "(server), because dash exited with status ")
 			})
 		})
 	}

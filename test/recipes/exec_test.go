@@ -25,8 +25,8 @@ def app(environ, start_response):
     return [b"workers=%d" % workers]
 `
 
-// openExec prepares the section about exec, up to the key. It returns the remaining commands: the
-// one that starts an instance, and the one that waits for all turns.
+// openExec prepares the section about exec, up to the key. It returns the two remaining commands,
+// which start an instance and wait for all turns.
 func openExec(t *testing.T) (s *stage, r recipe, instance, wait string) {
 	need.Tier(t, need.Long)
 	s = newStageFor(t, "config.md", testbed.Options{Nodes: 1, Keys: true})

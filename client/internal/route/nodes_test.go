@@ -155,7 +155,7 @@ func TestReplacedStore(t *testing.T) {
 	empty := (&Cluster{Pinned: true, id: []byte("own")}).Check(&doozerpb.Header{})
 	for _, tt := range []struct {
 		name string
-		// errs are the results at the target's two addresses, and at one that the client has learned.
+		// errs are the results at the target's two addresses and at a learned address.
 		errs [3]error
 		want bool
 	}{

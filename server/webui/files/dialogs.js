@@ -121,7 +121,7 @@ export const field = (label, props) =>
 on('store', () => [...document.querySelectorAll('dialog')].find((dialog) => !dialog.matches('.token'))?.close())
 
 // askPath asks for the path of a new file or, among etcd keys, for a new key. It proposes the
-// selected directory, or that of the selected file.
+// selected directory, or the selected file's directory.
 export function askPath() {
   const dir = place.path === '/' ? api.root() : query('.pane .export') ? place.path : parent(place.path)
   const key = keyOf(place.path) || prefixOf(dir)

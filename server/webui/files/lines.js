@@ -85,7 +85,7 @@ function placeOf(file, sessions) {
 /** @param {Entry} file */
 const identityOf = ({ author }) => (/^node |:\d+$/.test(author) ? '' : author)
 
-// ownerOf describes the session that a file of the given rev names. It has ended if it is missing,
+// ownerOf describes the session that a file of the given rev names. It has expired if it is missing,
 // and is silent if its last heartbeat is older than its TTL. A watch can lag, so only a full read
 // proves either. If the last one is too old for that, ownerOf asks for another.
 /** @param {Collection} sessions @param {string | undefined} id @param {number} rev @returns {Owner} */

@@ -140,7 +140,7 @@ function touching(parts, edits) {
 }
 
 // extentOf returns all parts that the author of an edit may have meant. If the entries of a list
-// begin with the same line, for example, the diff can't tell which of these lines was deleted.
+// begin with the same line, for example, the diff doesn't show which of these lines was deleted.
 /** @param {string[]} parts @param {Edit} edit @returns {Group} */
 function extentOf(parts, edit) {
   const { from, to, added } = edit

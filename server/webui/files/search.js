@@ -129,8 +129,8 @@ export class Found {
     return (this.all ??= this.found.concat(this.deleted))
   }
 
-  // named returns the index of the first file whose name is the text of the search, or else begins
-  // with it, or -1.
+  // named returns the index of the first file whose name is the text of the search. Otherwise it
+  // returns the first whose name begins with that text, or -1.
   named() {
     const names = this.found.map((row) => base(spoken(row.entry.path)).toLowerCase())
     return names.includes(this.text) ? names.indexOf(this.text) : names.findIndex((name) => name.startsWith(this.text))

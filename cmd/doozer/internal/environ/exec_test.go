@@ -173,7 +173,7 @@ func (f *fleet) locks() string { return program.Do(f.cluster.KeyFile(), "", "loc
 // queue returns the number of instances that hold the lock or wait for it, in brackets.
 func (f *fleet) queue() string { return fmt.Sprintf("[%d]", strings.Count(f.locks(), "exec.env")) }
 
-// ends waits until all turns have ended. The log must then be want.
+// ends waits for the end of all turns, and compares the log with want.
 func (f *fleet) ends(want string) {
 	f.Helper()
 	f.until(want, f.log)

@@ -230,8 +230,8 @@ func finish(dir, old, name string, isDir bool) error {
 	return errors.Join(err, f.Sync())
 }
 
-// modelOf returns the entry of old that has this name and kind or, if there is none, the nearest
-// directory above it. It returns nil if old does not exist.
+// modelOf returns the entry of old that has this name and kind. If that is missing, it returns the
+// nearest directory above it, or nil if old does not exist.
 func modelOf(old, name string, isDir bool) (path string, model fs.FileInfo) {
 	for {
 		path = filepath.Join(old, name)

@@ -111,8 +111,8 @@ func (w *watchdog) stopPrograms(pids []int, now time.Duration) {
 	w.warnIfDenied()
 }
 
-// announceStop names the programs that the guard stops, and the reason, unless doozer was asked to stop
-// the command.
+// announceStop names the programs that the guard stops, and the reason. It is silent if doozer is
+// stopping the whole command.
 func (w *watchdog) announceStop(pids []int) {
 	pids = slices.DeleteFunc(slices.Clone(pids), func(pid int) bool { return w.announced[pid] })
 	if w.phase >= askedToStop || len(pids) == 0 {
@@ -125,9 +125,9 @@ func (w *watchdog) announceStop(pids []int) {
 	if len(pids) > 1 {
 		which += fmt.Sprintf(" and %d more", len(pids)-1)
 	}
-	why := fmt.Sprintf("has ended with status %d", w.exit.Status)
+	why := fmt.Sprintf("exited with status %d", w.exit.Status)
 	if w.exit.Status == 0 && w.phase == signaled {
-		why = "has ended after a signal"
+		why = "exited after a signal"
 	}
 	remedy := "start it with setsid"
 	if w.start.Clean {

@@ -327,7 +327,7 @@ func TestStoppedIsNoSuccess(t *testing.T) {
 	}
 }
 
-// If nobody has asked for it, the guard says once which programs it stops, why, and how to keep them.
+// Unless doozer is stopping, the guard says once which programs it stops, why, and how to keep them.
 func TestStopIsAnnounced(t *testing.T) {
 	t.Parallel()
 	tests := make(map[string]func(*testing.T))
@@ -349,7 +349,7 @@ func TestStopIsAnnounced(t *testing.T) {
 			s.guard.warn = func(text string) { got += text }
 			outlived := s.run()
 			if c.want != "" {
-				want = fmt.Sprintf("stopping process %d (sleep), because sh has ended with %s", s.program(), c.want)
+				want = fmt.Sprintf("stopping process %d (sleep), because sh exited with %s", s.program(), c.want)
 			}
 			if got != want || outlived != (want == "") {
 				t.Errorf("outlived %t, warnings %q; want %q", outlived, got, want)
