@@ -257,10 +257,14 @@ func (m *team) createdMeanwhile() {
 	}
 }
 
-// busyNeighbor writes to a directory just before its restore. Only a new value stops that.
+// busyNeighbor writes to a directory just before its restore. Only a new value stops that. The
+// restore also turns a directory back into a file.
 func (m *team) busyNeighbor() {
 	m.set("/n/status", "ok")
+	m.set("/n/db", "file")
 	good := m.set("/n/a", "one")
+	m.txn("", client.DelOp("/n/db"))
+	m.set("/n/db/host", "h")
 	for _, status := range []string{"ok", "down"} {
 		m.set("/n/a", "two")
 		m.goTo(fmt.Sprint("/n?at=", good))
@@ -279,6 +283,7 @@ func (m *team) busyNeighbor() {
 		if status == "ok" {
 			m.until("!document.querySelector('dialog')")
 			m.expectFile("/n/a", "one")
+			m.expectFile("/n/db", "file")
 			continue
 		}
 		m.shows("dialog", "Someone has just changed", "down → ok")

@@ -21,7 +21,8 @@ type response struct {
 	Revs    string   `json:"revs,omitempty"`
 	Notes   []string `json:"notes,omitempty"`
 	Refusal *refusal `json:"refusal,omitempty"`
-	// Guard is a directory in which nothing may have changed since a rev.
+	// Guard is a directory in which nothing may have changed since a rev. It replaces the
+	// conditions on the files below it.
 	Guard *guard `json:"guard,omitempty"`
 	steps []step
 }
@@ -109,11 +110,7 @@ func (r *response) setSteps(plan tree.Plan, txn client.Txn, lost undo.Losses) {
 		}
 	}
 	for _, c := range txn.If {
-		if c.Kind == client.CondDirUnchanged {
-			r.Guard = &guard{c.Path, c.Rev}
-		} else {
-			r.steps[index[c.Path]].Check = true
-		}
+		r.steps[index[c.Path]].Check = true
 	}
 }
 

@@ -145,7 +145,7 @@ func (j *job) revert(ctx context.Context) error {
 }
 
 // finish converts a result to the response.
-func (j *job) finish(ctx context.Context, r undo.Result, lost undo.Losses, guard tree.Guard) error {
+func (j *job) finish(ctx context.Context, r undo.Result, lost undo.Losses, g tree.Guard) error {
 	for _, n := range r.Notes {
 		j.out.Notes = append(j.out.Notes, n.String())
 	}
@@ -168,9 +168,12 @@ func (j *job) finish(ctx context.Context, r undo.Result, lost undo.Losses, guard
 	if err != nil {
 		return err
 	}
-	txn, err := plan.Txn(ctx, guard, limit)
+	txn, guarded, err := plan.Txn(ctx, g, limit)
 	if err = cmp.Or(err, j.now.Reserve(stepBytes*len(plan))); err != nil {
 		return err
+	}
+	if guarded {
+		j.out.Guard = &guard{g.Dir, g.Rev}
 	}
 	j.out.setSteps(plan, txn, lost)
 	return nil
