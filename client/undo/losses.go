@@ -6,12 +6,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fileset"
 	"github.com/doozer-store/doozer/client/tree"
+	"github.com/doozer-store/doozer/internal/format/etcdfile"
 )
 
 // Change is a write or a deletion of a file. Rev is 0 for a deletion that has left the history.
@@ -20,11 +23,20 @@ type Change struct {
 	Time            time.Time
 	Author, Message string
 	Del             bool
+	// Earlier counts the author's earlier changes of this kind and file that are not listed. See
+	// Planner.MaxLosses.
+	Earlier int
+
+	who string // the author as people see it
 }
 
 func changeOf(f *client.File, del bool) Change {
-	return Change{f.Rev, f.Time, f.Author, f.Message, del}
+	credited, _ := etcdfile.Credit(f.Path, f.Author, f.Message)
+	return Change{Rev: f.Rev, Time: f.Time, Author: f.Author, Message: f.Message, Del: del, who: Who(credited)}
 }
+
+// replaces reports whether c can stand for an earlier change of its file.
+func (c Change) replaces(earlier Change) bool { return c.who == earlier.who && c.Del == earlier.Del }
 
 // Losses has the changes that a plan discards, by path and oldest first.
 type Losses map[string][]Change
@@ -35,8 +47,8 @@ type conflict struct {
 	file  *client.File // a state that is lost, even if the log lacks it; nil if it was deleted
 }
 
-// fewLogs is the number of files up to which their own logs are read. Only those have a file's part
-// of a transaction that the history has thinned. But each log costs the node a scan of its history.
+// fewLogs limits the logs that are read for the conflicts of a plan. Each costs the node a scan of
+// its history.
 const fewLogs = 16
 
 // readLosses returns the changes of conflicts up to now, except at the revs in undone. The
@@ -45,54 +57,130 @@ func (c *Planner) readLosses(ctx context.Context, now tree.Moment, scope []files
 	if len(conflicts) == 0 {
 		return nil, nil
 	}
-	lost := Losses{}
-	read := func(files fileset.Files, from int64) error {
-		for ev, err := range c.LogOf(ctx, now.DB, files)(client.From(from), client.To(now.Rev), client.NoValues(), client.Thinned(func(int64) {})) {
-			if err != nil {
-				return err
-			}
-			found, ok := conflicts[ev.Path]
-			if _, isUndone := slices.BinarySearch(undone, ev.Rev); !ok || ev.Rev < found.since || isUndone {
-				continue
-			}
-			if err := now.Hold(&ev.File); err != nil {
-				return err
-			}
-			lost[ev.Path] = append(lost[ev.Path], changeOf(&ev.File, ev.Del))
+	r := &lossReader{c, now, conflicts, undone, Losses{}}
+	paths := slices.Sorted(maps.Keys(conflicts))
+	denied, err := r.read(ctx, around(paths))
+	if denied && err == nil { // the caller may read only a part of a directory
+		_, err = r.read(ctx, scope)
+	}
+	if err != nil {
+		return nil, err
+	}
+	// A directory's log omits a transaction that the history has thinned, but a file's log may
+	// have its part. Nothing else names the author of a deletion.
+	var own []fileset.Files
+	for _, path := range paths {
+		if len(paths) > fewLogs && len(own) < fewLogs && conflicts[path].lacksDeletion(r.lost[path]) {
+			own = append(own, fileset.Files{Globs: []string{path}})
 		}
+	}
+	if _, err := r.read(ctx, own); err != nil {
+		return nil, err
+	}
+	for path, found := range conflicts {
+		r.lost[path] = found.addTo(r.lost[path])
+	}
+	return r.lost, nil
+}
+
+// around returns up to fewLogs files and directories that contain all paths, and are as deep as
+// possible. The paths are in byte order.
+func around(paths []string) []fileset.Files {
+	best := []fileset.Files{fileset.Of("/")}
+	for depth, deeper := 1, true; deeper; depth++ {
+		deeper = false
+		var next []fileset.Files
+		for _, glob := range paths {
+			if names := strings.SplitN(glob, "/", depth+2); len(names) == depth+2 {
+				glob = strings.TrimSuffix(glob, names[depth+1]) + "**"
+				deeper = true
+			}
+			if next == nil || next[len(next)-1].Globs[0] != glob {
+				next = append(next, fileset.Files{Globs: []string{glob}})
+			}
+			if len(next) > fewLogs {
+				return best
+			}
+		}
+		best = next
+	}
+	return best
+}
+
+// lossReader collects the changes of conflicts from logs.
+type lossReader struct {
+	*Planner
+	now       tree.Moment
+	conflicts map[string]conflict
+	undone    tree.Revs
+	lost      Losses
+}
+
+// read adds the changes in the logs of sets. It skips a log that is denied, and reports that.
+func (r *lossReader) read(ctx context.Context, sets []fileset.Files) (denied bool, _ error) {
+	first := r.now.Rev
+	for _, found := range r.conflicts {
+		first = min(first, found.since)
+	}
+	for _, files := range sets {
+		log := r.LogOf(ctx, r.now.DB, files)
+		err := r.readLog(log, first)
+		if errors.Is(err, client.ErrTooLate) { // read what remains
+			err = r.readLog(log, 0)
+		}
+		if errors.Is(err, client.ErrDenied) {
+			denied = true
+		} else if err != nil {
+			return denied, err
+		}
+	}
+	return denied, nil
+}
+
+func (r *lossReader) readLog(log logFunc, from int64) error {
+	for ev, err := range log(client.From(from), client.To(r.now.Rev), client.NoValues(), client.Thinned(func(int64) {})) {
+		if err == nil {
+			err = r.add(&ev)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// add records a change if it is lost, and newer than those that other logs had for its file.
+func (r *lossReader) add(ev *client.Event) error {
+	found, ok := r.conflicts[ev.Path]
+	if _, isUndone := slices.BinarySearch(r.undone, ev.Rev); !ok || ev.Rev < found.since || isUndone {
 		return nil
 	}
-	first := now.Rev
-	var own []fileset.Files
-	for path, found := range conflicts {
-		first = min(first, found.since)
-		own = append(own, fileset.Files{Globs: []string{path}})
+	changes := r.lost[ev.Path]
+	if len(changes) > 0 && ev.Rev <= changes[len(changes)-1].Rev {
+		return nil
 	}
-	if len(own) <= fewLogs {
-		scope = own
-	}
-	for _, files := range scope {
-		err := read(files, first)
-		if errors.Is(err, client.ErrTooLate) { // read what remains
-			err = read(files, 0)
-		}
-		if err != nil && !errors.Is(err, client.ErrDenied) { // a rule may except all files of a glob
-			return nil, err
+	change := changeOf(&ev.File, ev.Del)
+	if room := r.MaxLosses / len(r.conflicts); r.MaxLosses > 0 && len(changes) > room {
+		if i := slices.IndexFunc(changes[room:], change.replaces); i >= 0 {
+			change.Earlier = changes[room+i].Earlier + 1
+			r.lost[ev.Path] = append(slices.Delete(changes, room+i, room+i+1), change)
+			return nil
 		}
 	}
-	for path, found := range conflicts {
-		changes := lost[path] // globs may overlap
-		slices.SortFunc(changes, func(a, b Change) int { return cmp.Compare(a.Rev, b.Rev) })
-		lost[path] = found.addTo(slices.CompactFunc(changes, func(a, b Change) bool { return a.Rev == b.Rev }))
-	}
-	return lost, nil
+	r.lost[ev.Path] = append(changes, change)
+	return r.now.Hold(&ev.File)
+}
+
+// lacksDeletion reports whether the file was deleted by a change that the log lacks.
+func (c conflict) lacksDeletion(logged []Change) bool {
+	return c.file == nil && !slices.ContainsFunc(logged, func(c Change) bool { return c.Del })
 }
 
 // addTo adds the change that has made c.file, if the log lacks it.
 func (c conflict) addTo(logged []Change) []Change {
 	switch {
-	case c.file == nil && logged == nil:
-		return []Change{{Del: true}}
+	case c.lacksDeletion(logged):
+		return append(logged, Change{Del: true})
 	case c.file == nil || c.file.Rev < c.since && logged != nil:
 		return logged
 	}

@@ -227,3 +227,62 @@ func TestPreviewAbridgesBusyFile(t *testing.T) {
 		clitest.Step{Line: fmt.Sprint("undo ", bad), Status: cli.StatusCondition, Stderr: losses}.On(t, n)
 	})
 }
+
+// TestPreviewNamesThinnedDeletion deletes many files in a transaction that also writes a busy file
+// beside them. The history thins that transaction, so the log of the directory omits it.
+func TestPreviewNamesThinnedDeletion(t *testing.T) {
+	withKeys(t, smallHistory, func(t *testing.T, n *clitest.Node) {
+		const files = 20
+		var bad int64
+		for _, value := range []string{"good", "bad", "better", ""} {
+			var ops []client.Op
+			for i := range files {
+				path := fmt.Sprintf("/a/%02d", i)
+				if value == "" {
+					ops = append(ops, client.DelOp(path))
+				} else {
+					ops = append(ops, client.SetOp(path, []byte(value)))
+				}
+			}
+			if value == "" {
+				ops = append(ops, client.SetOp("/a/busy", nil))
+			}
+			rev, err := n.DB.Txn(t.Context(), client.Txn{Do: ops})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if value == "bad" {
+				bad = rev
+			}
+		}
+		for range 150 {
+			n.Write(t, "/a/busy", "1")
+		}
+		losses := fmt.Sprintf(`[^\n]*/a/16 was deleted later, and is one of 4 such files.*/a/00 was deleted by \S+ at \S+ \(rev %d\)[^\n]*nothing was undone.*`, bad+2)
+		clitest.Step{Line: fmt.Sprint("undo --only /a ", bad), Status: cli.StatusCondition, Stderr: losses}.On(t, n)
+	})
+}
+
+// TestPreviewReadsNarrowLogs checks that the losses of many files don't cost the log of all files.
+func TestPreviewReadsNarrowLogs(t *testing.T) {
+	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+		for _, value := range []string{"good", "bad", "better"} {
+			clitest.Step{Line: "load - --overwrite", Stdin: dumpOf("/a/x", 20, value) + dumpOf("/b", 20, value), Stdout: ".*", Stderr: ".*"}.On(t, n)
+		}
+		bad := currentRev(t, n.DB) - 1
+		globs := make(chan string, 100)
+		n.Intercept(func(m any) {
+			if req, ok := m.(*doozerpb.LogRequest); ok && req.GetFrom() > bad {
+				globs <- req.GetGlob()
+			}
+		})
+		clitest.Step{Line: fmt.Sprint("undo ", bad), Status: cli.StatusCondition, Stderr: ".*one of 40 such files.*"}.On(t, n)
+		var got []string
+		for len(globs) > 0 {
+			got = append(got, <-globs)
+		}
+		if len(got) != 2 || !strings.HasPrefix(got[0], "/a/") || got[1] != "/b/**" {
+			t.Errorf("undo has read the logs %q", got)
+		}
+	})
+}

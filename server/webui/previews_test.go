@@ -29,6 +29,7 @@ func TestPreviews(t *testing.T) {
 		run  func(*team)
 	}{
 		{"everyLoss", (*team).everyLoss},
+		{"countedLosses", (*team).countedLosses},
 		{"severalRevs", (*team).severalRevs},
 		{"exceptedFile", (*team).exceptedFile},
 		{"twoDeletions", (*team).twoDeletions},
@@ -255,6 +256,22 @@ func (m *team) createdMeanwhile() {
 		m.until("!document.querySelector('dialog')")
 		m.expectMissing(dir + "/new")
 	}
+}
+
+// countedLosses checks that a plan counts a program's many changes, and still names Bob's among them.
+func (m *team) countedLosses() {
+	const files, rounds = 1000, 15
+	good := m.load("/many", files, "good")
+	for i := range rounds {
+		m.load("/many", files, fmt.Sprint(i))
+		if i == rounds-3 {
+			m.write("bob", "hotfix", object{"set": "/many/f0000", "value": "bob's"})
+		}
+	}
+	m.goTo(fmt.Sprint("/many?at=", good))
+	m.click("button", "Restore this directory")
+	m.shows("dialog .step:first-child", "/many/f0000", "omits 4 earlier changes", "bob", "hotfix")
+	m.shows("dialog button.danger", "overwrite 15,001 later changes")
 }
 
 // busyNeighbor writes to a directory just before its restore. Only a new value stops that. The

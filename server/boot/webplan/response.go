@@ -52,6 +52,7 @@ type change struct {
 	Author  string    `json:"author"`
 	Message string    `json:"message,omitempty"`
 	Del     bool      `json:"del,omitempty"`
+	Earlier int       `json:"earlier,omitempty"`
 }
 
 // refusal explains a plan without steps.
@@ -101,7 +102,7 @@ func (r *response) setSteps(plan tree.Plan, txn client.Txn, lost undo.Losses) {
 		index[op.Path] = i
 		r.steps[i] = step{Path: op.Path, Del: op.Del, Value: op.Value}
 		for _, c := range lost[op.Path] {
-			r.steps[i].Lost = append(r.steps[i].Lost, change(c))
+			r.steps[i].Lost = append(r.steps[i].Lost, change{c.Rev, c.Time, c.Author, c.Message, c.Del, c.Earlier})
 		}
 	}
 	for _, d := range plan {

@@ -31,6 +31,9 @@ import (
 // timeout limits the wait for a turn and the reads of a plan. The page waits a little longer.
 const timeout = 10 * time.Second
 
+// maxLosses is more than people read. The changes of a program could fill many megabytes.
+const maxLosses = 10_000
+
 // Planner serves the plans of a node.
 type Planner struct{ Node server.Local }
 
@@ -42,7 +45,7 @@ func (p Planner) Plan(ctx context.Context, req httpapi.PlanRequest, w io.Writer)
 	share := p.Node.Gate().ShareOf(ctx)
 	memory := &memory{hold: share.NewHold()}
 	defer memory.release()
-	j := &job{PlanRequest: req, planner: undo.Planner{Timeout: timeout, Live: undo.NoLiveState}}
+	j := &job{PlanRequest: req, planner: undo.Planner{Timeout: timeout, Live: undo.NoLiveState, MaxLosses: maxLosses}}
 	if req.Undo != 0 {
 		j.out.Revs = fmt.Sprint(req.Undo)
 	}
