@@ -45,6 +45,7 @@ type Losses map[string][]Change
 type conflict struct {
 	since int64        // the rev of the first change that may be lost
 	file  *client.File // a state that is lost, even if the log lacks it; nil if it was deleted
+	until int64        // the rev that has ended that state, or 0 if it is current
 }
 
 // fewLogs limits the logs that are read for the conflicts of a plan. Each costs the node a scan of
@@ -173,7 +174,12 @@ func (r *lossReader) add(ev *client.Event) error {
 
 // lacksDeletion reports whether the file was deleted by a change that the log lacks.
 func (c conflict) lacksDeletion(logged []Change) bool {
-	return c.file == nil && !slices.ContainsFunc(logged, func(c Change) bool { return c.Del })
+	for _, change := range slices.Backward(logged) {
+		if c.until == 0 || change.Rev < c.until {
+			return c.file == nil && !change.Del
+		}
+	}
+	return c.file == nil
 }
 
 // addTo adds the change that has made c.file, if the log lacks it.

@@ -229,12 +229,13 @@ func TestPreviewAbridgesBusyFile(t *testing.T) {
 }
 
 // TestPreviewNamesThinnedDeletion deletes many files in a transaction that also writes a busy file
-// beside them. The history thins that transaction, so the log of the directory omits it.
+// beside them. The history thins that transaction, so the log of the directory omits it. It has
+// only an earlier deletion.
 func TestPreviewNamesThinnedDeletion(t *testing.T) {
 	withKeys(t, smallHistory, func(t *testing.T, n *clitest.Node) {
 		const files = 20
 		var bad int64
-		for _, value := range []string{"good", "bad", "better", ""} {
+		for round, value := range []string{"good", "bad", "", "better", ""} {
 			var ops []client.Op
 			for i := range files {
 				path := fmt.Sprintf("/a/%02d", i)
@@ -244,7 +245,7 @@ func TestPreviewNamesThinnedDeletion(t *testing.T) {
 					ops = append(ops, client.SetOp(path, []byte(value)))
 				}
 			}
-			if value == "" {
+			if round == 4 {
 				ops = append(ops, client.SetOp("/a/busy", nil))
 			}
 			rev, err := n.DB.Txn(t.Context(), client.Txn{Do: ops})
@@ -258,7 +259,7 @@ func TestPreviewNamesThinnedDeletion(t *testing.T) {
 		for range 150 {
 			n.Write(t, "/a/busy", "1")
 		}
-		losses := fmt.Sprintf(`[^\n]*/a/16 was deleted later, and is one of 4 such files.*/a/00 was deleted by \S+ at \S+ \(rev %d\)[^\n]*nothing was undone.*`, bad+2)
+		losses := fmt.Sprintf(`[^\n]*/a/16 was deleted later, and is one of 4 such files.*/a/00 was deleted by \S+ at \S+ \(rev %d\)[^\n]*nothing was undone.*`, bad+3)
 		clitest.Step{Line: fmt.Sprint("undo --only /a ", bad), Status: cli.StatusCondition, Stderr: losses}.On(t, n)
 	})
 }
@@ -284,5 +285,18 @@ func TestPreviewReadsNarrowLogs(t *testing.T) {
 		if len(got) != 2 || !strings.HasPrefix(got[0], "/a/") || got[1] != "/b/**" {
 			t.Errorf("undo has read the logs %q", got)
 		}
+	})
+}
+
+// TestPreviewNamesDeletionBetween undoes two revs, between which the file was deleted.
+func TestPreviewNamesDeletionBetween(t *testing.T) {
+	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+		n.Write(t, "/a", "good")
+		bad := n.Write(t, "/a", "bad")
+		clitest.Step{Line: "del /a", Stdout: ".*"}.On(t, n)
+		n.Write(t, "/a", "worse")
+		n.Write(t, "/a", "worse")
+		losses := fmt.Sprintf(`[^\n]*discards that, and this author's changes at rev %d\n[^\n]*restored /a\n`, bad+1)
+		clitest.Step{Line: fmt.Sprint("undo --overwrite ", bad, " ", bad+2), Stdout: ".*", Stderr: losses}.On(t, n)
 	})
 }
