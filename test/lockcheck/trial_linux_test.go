@@ -157,7 +157,14 @@ func (tr *trial) firstProcess() int {
 // awaitWitness waits for the process by which the guard notices the signals of others. If
 // there is none, the trial goes on, and shows the consequences.
 func (tr *trial) awaitWitness() {
-	testbed.Poll(10*time.Second, func() (bool, string) { return len(tr.guarded()) == 2, "" })
+	testbed.Poll(10*time.Second, func() (bool, string) { return slices.ContainsFunc(tr.guarded(), isWitness), "" })
+}
+
+// isWitness reports whether a process runs the script of the witness. Before that, a new child
+// of the guard may still be outside the command's process group.
+func isWitness(pid int) bool {
+	args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	return strings.Contains(string(args), "doozer_witness")
 }
 
 func childrenOf(parent int) (pids []int) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -65,7 +66,14 @@ func (s *script) run() (outlived bool) {
 // awaitWitness waits until the script is ready, and its guard has a witness.
 func (s *script) awaitWitness() {
 	s.await("ready")
-	until(func() bool { return len(childrenOf(strconv.Itoa(s.guard.cmd.Process.Pid))) == 2 })
+	until(func() bool { return slices.ContainsFunc(childrenOf(strconv.Itoa(s.guard.cmd.Process.Pid)), isWitness) })
+}
+
+// isWitness reports whether a process runs the script of the witness. Before that, a new child
+// of the guard may still be outside the command's process group.
+func isWitness(pid int) bool {
+	args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	return strings.Contains(string(args), witnessScript)
 }
 
 func until(ok func() bool) {
