@@ -46,6 +46,7 @@ http {
 // TestRealNginxRotations checks that nginx gets each new certificate together with its key, with
 // one check and one reload, and that --check keeps a wrong pair from it.
 func TestRealNginxRotations(t *testing.T) {
+	t.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin")
 	need.Program(t, "nginx")
 	const rotations = 40
 	n := program.StartNode(t)
