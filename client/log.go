@@ -5,10 +5,10 @@ import (
 	"errors"
 	"io"
 	"iter"
-	"time"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/client/internal/route"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -77,9 +77,9 @@ func (c *Client) readLog(ctx context.Context, p *logPosition, yield func(Event, 
 		case c.life.Err() != nil:
 			return ErrClosed
 		case err == errSlowConsumer:
-			return contextErr(ctx)
-		case contextErr(ctx) != nil:
-			return c.timeoutError(contextErr(ctx), conn.Node)
+			return sleep.Err(ctx)
+		case sleep.Err(ctx) != nil:
+			return c.timeoutError(sleep.Err(ctx), conn.Node)
 		}
 		e := protoErrorIn(err)
 		if v := decideWatch(e, err, true); !v.retry && !c.keyRenewed(watchError(e, err), key) {
@@ -96,16 +96,6 @@ func (c *Client) readLog(ctx context.Context, p *logPosition, yield func(Event, 
 	}
 }
 
-// contextErr returns the error of ctx. It returns DeadlineExceeded as soon as the
-// deadline has passed, because gRPC's own timer for the same deadline may fire
-// first.
-func contextErr(ctx context.Context) error {
-	if t, ok := ctx.Deadline(); ok && !time.Now().Before(t) {
-		return context.DeadlineExceeded
-	}
-	return ctx.Err()
-}
-
 // readStream reads one stream and returns nil at its end. It receives a message
 // only when the consumer needs one; the rest stays at the node.
 func (c *Client) readStream(ctx context.Context, rpc doozerpb.DoozerClient, p *logPosition, yield func(Event, error) bool) error {
@@ -117,7 +107,7 @@ func (c *Client) readStream(ctx context.Context, rpc doozerpb.DoozerClient, p *l
 		return err
 	}
 	for {
-		expired := contextErr(ctx) != nil
+		expired := sleep.Err(ctx) != nil
 		res, err := stream.Recv()
 		if err == io.EOF {
 			return nil

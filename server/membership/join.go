@@ -63,7 +63,7 @@ func (m *Member) joinCluster() error {
 			*p.listen = ports.DialAddr(*p.listen, lis)
 		}
 	}
-	resp, err := m.requestJoin(r)
+	resp, err := m.requestJoin(context.Background(), r)
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (m *Member) joinRequest(name string, incarnation []byte) *doozerpb.JoinRequ
 }
 
 // requestJoin asks the members in --join in turn until one of them responds.
-func (m *Member) requestJoin(r *doozerpb.JoinRequest) (*doozerpb.JoinResponse, error) {
+func (m *Member) requestJoin(ctx context.Context, r *doozerpb.JoinRequest) (*doozerpb.JoinResponse, error) {
 	targets, err := address.ParseJoin(m.cfg.Join)
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (m *Member) requestJoin(r *doozerpb.JoinRequest) (*doozerpb.JoinResponse, e
 	if dependsOnDNS(r.Addr) || dependsOnDNS(r.PeerAddr) {
 		timeout += dnsLag
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	m.log.Info("joining a cluster", "node", r.Name, "by", m.cfg.Join, "clients", r.Addr, "peers", r.PeerAddr)
 	lastErrs := map[string]error{} // by address
@@ -98,7 +98,7 @@ func (m *Member) requestJoin(r *doozerpb.JoinRequest) (*doozerpb.JoinResponse, e
 				return resp, nil
 			case code != codes.Unavailable && code != codes.DeadlineExceeded && code != codes.ResourceExhausted:
 				return nil, fmt.Errorf("--join: the node at %s refuses: %s%s", addr, plainMessage(err), m.joinHint(r, code))
-			case ctx.Err() == nil && plainMessage(err) != plainMessage(lastErrs[addr]):
+			case sleep.Err(ctx) == nil && plainMessage(err) != plainMessage(lastErrs[addr]):
 				lastErrs[addr] = err
 				m.log.Warn("can't join the cluster yet", "by", addr, "err", plainMessage(err), "tries_for", timeout)
 			}

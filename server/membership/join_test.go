@@ -2,17 +2,22 @@ package membership
 
 import (
 	"bytes"
+	"context"
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/doozer-store/doozer/internal/sys/memnet"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/ports"
 )
 
 // TestJoinDuringClaim checks that a node retries to join a restored node that is
@@ -42,6 +47,32 @@ func TestJoinByNewcomer(t *testing.T) {
 			t.Errorf("%v, want a temporary error with %q", err, c.want)
 		}
 	}
+}
+
+// lateContext is done only some time after its deadline, as on a busy machine.
+type lateContext struct {
+	context.Context
+	deadline time.Time
+}
+
+func (c lateContext) Deadline() (time.Time, bool) { return c.deadline, true }
+
+// TestJoinKeepsCause checks that an attempt after the deadline does not hide why the others failed.
+func TestJoinKeepsCause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMember()
+		m.cfg.Network.Custom = memnet.Ports{Net: new(memnet.Net)}
+		m.cfg.Join = "127.9.9.1:8046"
+		lis := must(m.cfg.Network.Open(ports.Client, m.cfg.Join))
+		defer lis.Close()
+		defer m.serveWho(lis, &doozerpb.WhoResponse{Incarnation: []byte("other")})()
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		_, err := m.requestJoin(lateContext{ctx, time.Now().Add(time.Second)}, &doozerpb.JoinRequest{})
+		if want := plainMessage(errJoinsToo); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %q", err, want)
+		}
+	})
 }
 
 // TestJoinRemedy checks that a node suggests a new store only if no member may have answered.

@@ -177,7 +177,7 @@ func (m *Member) joinAsSuccessor(old *datadir.Identity) error {
 	r := m.joinRequest(old.Name, incarnation)
 	r.Addr = c.Addrs.Advertise
 	r.PeerAddr = c.Addrs.PeerAdvertise
-	resp, err := m.requestJoin(r)
+	resp, err := m.requestJoin(context.Background(), r)
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,15 @@ func For(ctx context.Context, d time.Duration) error {
 	}
 }
 
+// Err is like ctx.Err, but returns DeadlineExceeded as soon as the deadline has passed.
+// A call can fail for that deadline before ctx is done, because gRPC has its own timer.
+func Err(ctx context.Context) error {
+	if t, ok := ctx.Deadline(); ok && !time.Now().Before(t) {
+		return context.DeadlineExceeded
+	}
+	return ctx.Err()
+}
+
 // Wake wakes the goroutine that waits for c, which has a buffer of one. It never
 // blocks: several calls before the goroutine runs count as one.
 func Wake(c chan<- struct{}) {
