@@ -31,7 +31,7 @@ func (r *holder) awaitTurn(ctx context.Context, s *session.Session) (turn, error
 		defer cancel()
 	}
 	t, err := r.acquire(waiting, s, r.wait == 0)
-	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
+	if err != nil && sleep.Err(waiting) != nil && ctx.Err() == nil {
 		t, err := r.lastTry(ctx, s)
 		if err == nil || errors.Is(err, line.ErrConf) {
 			return t, err
@@ -49,7 +49,7 @@ func (r *holder) awaitTurn(ctx context.Context, s *session.Session) (turn, error
 		return nil, err
 	case cli.IsUnreachable(err):
 		return nil, cli.Exit(cli.StatusUnreachable, withoutName(err))
-	case waiting.Err() != nil:
+	case sleep.Err(waiting) != nil:
 		return nil, r.notAcquired()
 	}
 	return nil, err
@@ -71,7 +71,7 @@ func (r *holder) lastTry(ctx context.Context, s *session.Session) (turn, error) 
 	defer stop()
 	span, err := r.awaitWithdrawal(withdrawing, s)
 	if err != nil {
-		r.storeDown = errors.Is(withdrawing.Err(), context.DeadlineExceeded)
+		r.storeDown = errors.Is(sleep.Err(withdrawing), context.DeadlineExceeded)
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)

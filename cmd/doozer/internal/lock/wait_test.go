@@ -294,3 +294,24 @@ func TestTurnAfterOutageLasts(t *testing.T) {
 		})
 	}
 }
+
+// A request can fail for the end of the wait before its context is done. The lock is then still
+// reported as busy.
+func TestWaitEndsInRequest(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		s := sessiontest.Start(t, st).Session
+		r := &holder{c: &command{&cli.Env{Subject: "x"}}, wait: time.Millisecond}
+		r.acquire = func(ctx context.Context, _ *session.Session, try bool) (turn, error) {
+			if try {
+				return nil, line.ErrHeld
+			}
+			time.Sleep(r.wait)
+			return nil, context.DeadlineExceeded
+		}
+		for range 100 { // either timer may fire first
+			if _, err := r.awaitTurn(t.Context(), s); err == nil || err.Error() != r.notAcquired().Error() {
+				t.Fatalf("%v, want %v", err, r.notAcquired())
+			}
+		}
+	})
+}
