@@ -15,7 +15,6 @@ import (
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -154,7 +153,7 @@ func TestLateResponses(t *testing.T) {
 				t.Errorf("late by %v: %d connections are open", late, open)
 			}
 
-			simtime.Sleep(3 * idleConnTimeout)
+			synctest.Sleep(3 * idleConnTimeout)
 			if _, open := d.count(c.nodes...); open > 2 {
 				t.Errorf("late by %v: %d connections remain open", late, open)
 			}
@@ -201,7 +200,7 @@ func TestTooManyStreams(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		simtime.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		if dials, open := d.count(c.nodes...); dials != 2 || open != 2 {
 			t.Errorf("%d connections, of which %d are open; want one to each node", dials, open)
 		}
@@ -238,12 +237,12 @@ func TestWatchStartsAtBusyNode(t *testing.T) {
 		defer w.Close()
 		started := make(chan error, 1)
 		go func() { started <- w.Start(t.Context()) }()
-		simtime.Sleep(7 * time.Second)
+		synctest.Sleep(7 * time.Second)
 		if dials, _ := d.count(c.nodes...); dials != 1 {
 			t.Errorf("%d connections, want only the first", dials)
 		}
 		c.set(func() { c.age = 5000 })
-		simtime.Sleep(7 * time.Second)
+		synctest.Sleep(7 * time.Second)
 		if len(started) > 0 {
 			t.Fatalf("the watch has left its node: %v", <-started)
 		}
@@ -298,7 +297,7 @@ func TestFewerProgressMarks(t *testing.T) {
 				follow(t, cl)
 				follow(t, cl, tt.opts...)
 				c.nodes[0].progressMs.Store(uint32(tt.later.Milliseconds()))
-				simtime.Sleep(40 * time.Second) // the next read of the members is 20 s away
+				synctest.Sleep(40 * time.Second) // the next read of the members is 20 s away
 				if dials, _ := d.count(c.nodes...); dials != 1 {
 					t.Fatalf("%d connections at a healthy node", dials)
 				}
@@ -326,10 +325,10 @@ func TestFollowAtACrowdedNode(t *testing.T) {
 		defer f.Close()
 		for _, interval := range []time.Duration{5 * time.Second, time.Second} {
 			c.nodes[0].progressMs.Store(uint32(interval.Milliseconds()))
-			simtime.Sleep(10 * time.Second)
+			synctest.Sleep(10 * time.Second)
 			var oldest time.Duration
 			for range 100 {
-				simtime.Sleep(100 * time.Millisecond)
+				synctest.Sleep(100 * time.Millisecond)
 				oldest = max(oldest, f.Age())
 			}
 			if oldest < interval*8/10 || oldest > interval {
@@ -361,7 +360,7 @@ func TestCrowdMovesSlowly(t *testing.T) {
 				t.Errorf("a write took %v", d)
 			}
 		}
-		simtime.Sleep(3 * time.Second)
+		synctest.Sleep(3 * time.Second)
 		if moved := c.nodes[1].dos.Load(); moved > clients/2 {
 			t.Errorf("%d of %d clients moved within three seconds", moved, clients)
 		}
@@ -369,7 +368,7 @@ func TestCrowdMovesSlowly(t *testing.T) {
 			for _, cl := range all {
 				mustSet(t, cl, "/x", "1")
 			}
-			simtime.Sleep(30 * time.Second)
+			synctest.Sleep(30 * time.Second)
 		}
 		if moved := c.nodes[1].dos.Load(); moved != clients {
 			t.Errorf("%d of %d clients moved within two minutes", moved, clients)
@@ -456,11 +455,11 @@ func TestShedClientsComeBackLater(t *testing.T) {
 				opened = append(opened, time.Since(start))
 			})
 		}
-		simtime.Sleep(499 * time.Millisecond)
+		synctest.Sleep(499 * time.Millisecond)
 		if got := n.dos.Load(); got != clients {
 			t.Errorf("%d streams before the time that the node named, want %d", got, clients)
 		}
-		simtime.Sleep(4500 * time.Millisecond)
+		synctest.Sleep(4500 * time.Millisecond)
 		n.shedding.Store(false)
 		if got := n.dos.Load(); got > 6*clients {
 			t.Errorf("%d streams of %d clients in five seconds", got, clients)
@@ -486,7 +485,7 @@ func TestShedByTheLeader(t *testing.T) {
 			if d := timeOfSet(t, cl); d > 0 {
 				t.Fatalf("a write took %v", d)
 			}
-			simtime.Sleep(100 * time.Millisecond)
+			synctest.Sleep(100 * time.Millisecond)
 		}
 		if got := leader.dos.Load(); got > 10 {
 			t.Errorf("%d streams to the leader in ten seconds", got)
@@ -576,7 +575,7 @@ func TestStaysAtRecoveredNode(t *testing.T) {
 		}
 		synctest.Wait()
 		c.set(func() { c.age = 0 })
-		simtime.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		if cl.router.Choose(false) != before {
 			t.Error("the client has left a node that has a majority again")
 		}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -15,7 +16,6 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/keys"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 func check(t *testing.T, err error) {
@@ -105,7 +105,7 @@ func TestFollowerOutlastsDenial(t *testing.T) {
 		a.deny()
 		a.expect(f, "1", client.ErrDenied)
 		a.set("2")
-		simtime.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		if _, err := f.View(); !errors.Is(err, client.ErrDenied) || f.Age() < time.Minute {
 			t.Errorf("during the denial: %v, age %v", err, f.Age())
 		}
@@ -163,9 +163,9 @@ func TestAgeAndOutage(t *testing.T) {
 				defer f.Close()
 				// stays checks the state in each of the 20 s that follow the next 10.
 				stays := func(when string, want error) {
-					simtime.Sleep(10 * time.Second)
+					synctest.Sleep(10 * time.Second)
 					for range 20 {
-						simtime.Sleep(time.Second)
+						synctest.Sleep(time.Second)
 						if err := db.Outage(); !errors.Is(err, want) || (f.Age() > 3*time.Second) != (want != nil) {
 							t.Fatalf("%s: age %v, %v; want %v", when, f.Age(), err, want)
 						}
@@ -188,9 +188,9 @@ func TestFollowStartsFromCacheFile(t *testing.T) {
 	withApp(t, 1, func(t *testing.T, a *app) {
 		f := a.start()
 		a.set("2")
-		simtime.Sleep(time.Hour)
+		synctest.Sleep(time.Hour)
 		a.c.CutClients()
-		simtime.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		began := time.Now()
 		second := a.start() // as if the first had crashed
 		if age := second.Age(); time.Since(began) != time.Second || age < time.Minute || age > 7*time.Minute {
@@ -233,7 +233,7 @@ func TestDenialDeletesCacheFile(t *testing.T) {
 	withApp(t, 1, func(t *testing.T, a *app) {
 		exists := func(when string, want bool) {
 			t.Helper()
-			simtime.Sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			if _, err := os.Stat(a.cache); errors.Is(err, fs.ErrNotExist) == want {
 				t.Errorf("%s: %v", when, err)
 			}
@@ -278,9 +278,9 @@ func TestReplacedStore(t *testing.T) {
 		}
 		for range 3 {
 			replace()
-			simtime.Sleep(25 * time.Second)
+			synctest.Sleep(25 * time.Second)
 			restore()
-			simtime.Sleep(5 * time.Second)
+			synctest.Sleep(5 * time.Second)
 		}
 		if _, err := f.View(); err != nil || len(ended) > 0 {
 			t.Fatalf("after brief replacements: %v, and %d watches have ended", err, len(ended))

@@ -10,7 +10,6 @@ import (
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -123,14 +122,14 @@ func TestCopiesFollowTheLeader(t *testing.T) {
 				results <- err
 			}()
 		}
-		simtime.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		if got := probes.Load(); got != 0 {
 			t.Errorf("%d probes although there is no other link, want none", got)
 		}
 
 		copies := c.nodes[1].countWrites(fault{drop: true})
 		c.set(func() { c.leader = 2 })
-		simtime.Sleep(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		if copies.Load() != calls || probes.Load() != 1 {
 			t.Errorf("%d copies after %d probes, want %d after 1", copies.Load(), probes.Load(), calls)
 		}
@@ -193,7 +192,7 @@ func TestAwaitFollowsCalls(t *testing.T) {
 			_, err := cl.Await(t.Context(), Await{Glob: "/q/*", Before: 1, For: time.Minute})
 			result <- err
 		}()
-		simtime.Sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		if got := c.nodes[0].dos.Load(); got != 0 {
 			t.Errorf("%d streams to the leader, want none", got)
 		}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -15,7 +16,6 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // settleTime is the time within which a quiet client has one connection again.
@@ -97,7 +97,7 @@ func TestQuietProgramsSpread(t *testing.T) {
 			}
 			defer s.Close()
 		}
-		simtime.Sleep(session.DefaultTTL)
+		synctest.Sleep(session.DefaultTTL)
 		byNode := map[string]int{}
 		for _, p := range programs {
 			byNode[p.node(t)]++
@@ -129,13 +129,13 @@ func TestSecondConnectionComesAndGoes(t *testing.T) {
 			t.Fatalf("Rev = %v, want success", err)
 		}
 		release := holdLock(t, start("a short TTL"), 3*time.Second)
-		simtime.Sleep(time.Millisecond)
+		synctest.Sleep(time.Millisecond)
 		for name, p := range programs {
 			p.want(t, "with "+name, c.Leader(), 2)
 		}
 
 		release()
-		simtime.Sleep(settleTime)
+		synctest.Sleep(settleTime)
 		for name, p := range programs {
 			p.want(t, "long after "+name, follower, 1)
 		}
@@ -149,7 +149,7 @@ func TestOneConnectionAfterFault(t *testing.T) {
 		p := startProgram(t, c, follower.Addr())
 		follower.HangDisk()
 		mustWrite(t, p.Client, "/a", nil)
-		simtime.Sleep(settleTime)
+		synctest.Sleep(settleTime)
 		p.want(t, "after the fault", c.Leader(), 1)
 	})
 }
@@ -172,7 +172,7 @@ func TestQuietProgramSurvivesItsNode(t *testing.T) {
 				holder := startProgram(t, c, follower.Addr())
 				release := holdLock(t, holder.Client, ttl)
 				defer release()
-				simtime.Sleep(time.Second)
+				synctest.Sleep(time.Second)
 				holder.want(t, "before the fault", follower, 1)
 
 				inject(follower)

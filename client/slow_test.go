@@ -17,7 +17,6 @@ import (
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 const (
@@ -255,7 +254,7 @@ func TestRegistrationOvertakesLargeValues(t *testing.T) {
 		}
 		p.want(t, "after the transfer", c.Leader(), 2)
 		wg.Wait()
-		simtime.Sleep(settleTime)
+		synctest.Sleep(settleTime)
 		p.want(t, "long after the transfer", c.Leader(), 1)
 		if dials := p.dials.Load(); dials != 2 {
 			t.Errorf("the program has opened %d connections, want 2", dials)

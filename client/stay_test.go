@@ -13,7 +13,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/doozer-store/doozer/internal/testutil/poll"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // stayTarget returns a URI with the given nodes and value of stay.
@@ -128,7 +127,7 @@ func TestStayNamed(t *testing.T) {
 		first := c.nodeOf(t, cl)
 		c.set(func() { c.leader = 2 })
 		change()
-		simtime.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		if n := c.nodeOf(t, cl); n != first {
 			t.Errorf("calls moved from node %d to %d after an election", first.id, n.id)
 		}
@@ -162,13 +161,13 @@ func TestStayWatchLeavesStaleNode(t *testing.T) {
 		first := c.nodeOf(t, cl)
 		change := follow(t, cl)
 		c.set(func() { c.age = 5000 })
-		simtime.Sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		if _, open := d.count(first); open != 1 {
 			t.Errorf("the client left its node, although no other has a majority")
 		}
 		first.age.Store(5000)
 		c.set(func() { c.age = 0 })
-		simtime.Sleep(3 * watchProgress)
+		synctest.Sleep(3 * watchProgress)
 		if _, open := d.count(first); open != 0 {
 			t.Errorf("the watch is still at the node without a majority")
 		}
@@ -191,7 +190,7 @@ func TestStayNearest(t *testing.T) {
 			t.Helper()
 			for range 20 {
 				change()
-				simtime.Sleep(time.Second)
+				synctest.Sleep(time.Second)
 			}
 			_, here := d.count(want)
 			if n := c.nodeOf(t, cl); n != want || here != 1 {
@@ -202,7 +201,7 @@ func TestStayNearest(t *testing.T) {
 		near := c.nodes[3]
 		settlesAt(near)
 		before, _ := d.count(c.nodes...)
-		simtime.Sleep(5 * time.Minute)
+		synctest.Sleep(5 * time.Minute)
 		if dials, _ := d.count(c.nodes...); dials != before {
 			t.Errorf("a client at a near node made %d more connections", dials-before)
 		}

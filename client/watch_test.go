@@ -13,7 +13,6 @@ import (
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/internal/testutil/need"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -278,7 +277,7 @@ func TestNextHeeds(t *testing.T) {
 		next(two)
 		cancelOne()
 		waits("the context of the Next before has ended")
-		simtime.Sleep(time.Hour)
+		synctest.Sleep(time.Hour)
 		ends("its context has ended", context.DeadlineExceeded, "")
 		mustSet(t, cl, "/x", "3")
 		next(context.Background())
@@ -287,7 +286,7 @@ func TestNextHeeds(t *testing.T) {
 		ends("a context that has ended", context.Canceled, "")
 		next(context.Background())
 		c.nodes[0].cutWatches(errCut) // Next must now wait for another stream
-		simtime.Sleep(watchPauseMax)
+		synctest.Sleep(watchPauseMax)
 		waits("another stream")
 		mustSet(t, cl, "/x", "4")
 		ends("an event of the next stream", nil, "4")
@@ -443,7 +442,7 @@ func TestSlowSnapshot(t *testing.T) {
 		}
 		queue := w.queue
 		for i := range files {
-			simtime.Sleep(2 * (watchProgress + pipe.MaxSilence))
+			synctest.Sleep(2 * (watchProgress + pipe.MaxSilence))
 			if n := len(queue.list); n > 1 {
 				t.Fatalf("%d messages are queued", n)
 			}

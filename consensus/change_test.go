@@ -13,7 +13,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/doozer-store/doozer/internal/testutil/poll"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 func TestChangeFitsTheMembers(t *testing.T) {
@@ -438,7 +437,7 @@ func TestRemovedNode(t *testing.T) {
 		}
 		l := c.leader()
 		term := c.node(l).Term()
-		simtime.Sleep(time.Minute) // many election timeouts
+		synctest.Sleep(time.Minute) // many election timeouts
 		c.must(l, "without it")
 		if got := c.node(l).Term(); got != term {
 			t.Errorf("the term rose from %d to %d", term, got)

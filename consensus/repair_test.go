@@ -10,7 +10,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/doozer-store/doozer/internal/testutil/poll"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 var errBadSector = errors.New("bad sector")
@@ -104,7 +103,7 @@ func TestQuietCheckpoint(t *testing.T) {
 			if bytes > 0 {
 				get(t, "a write", propose(t, n, string(make([]byte, bytes)), time.Minute))
 			}
-			simtime.Sleep(quietPeriod + time.Millisecond)
+			synctest.Sleep(quietPeriod + time.Millisecond)
 			if got := checkpoints.Load(); got != want {
 				t.Errorf("%s: %d checkpoints, want %d", what, got, want)
 			}

@@ -10,8 +10,6 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
-
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 const slowSync = 1200 * time.Millisecond
@@ -207,10 +205,10 @@ func TestHungDiskBoundsQueue(t *testing.T) {
 		f := c.followers()[0]
 		c.slowDisk(f, always(2*HungAfter))
 		c.must(l, "first")
-		simtime.Sleep(HungAfter + time.Second)
+		synctest.Sleep(HungAfter + time.Second)
 		before, _, _ := c.node(f).QueueLengths()
 		c.must(l, "second")
-		simtime.Sleep(HungAfter / 2)
+		synctest.Sleep(HungAfter / 2)
 		if after, _, _ := c.node(f).QueueLengths(); after != before {
 			t.Errorf("the writer's queue grew from %d to %d", before, after)
 		}

@@ -11,11 +11,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/boot"
 )
 
@@ -152,7 +152,7 @@ func TestCutOneWay(t *testing.T) {
 		c.CutOneWay(n, followers(c)[1]) // it would relay
 		c.CutOneWay(n, leader)
 		set(t, leader.Client(), "/x", "1")
-		simtime.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		if got := wantStatus(t, c, n, "GET", "/v1/files/x?local", 200); got != "1" {
 			t.Errorf("the follower has %q", got)
 		}
@@ -198,7 +198,7 @@ func TestStandby(t *testing.T) {
 		c.Join("d")
 		db := c.Client()
 		for _, want := range []string{"standby", "voter"} {
-			simtime.Sleep(30 * time.Second)
+			synctest.Sleep(30 * time.Second)
 			if f, err := db.Get(t.Context(), "/ctl/node/4/role"); string(f.Value) != want {
 				t.Fatalf("the role is %q, %v; want %s", f.Value, err, want)
 			}

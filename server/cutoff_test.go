@@ -5,7 +5,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"google.golang.org/grpc/test/bufconn"
@@ -74,7 +73,7 @@ func TestCutOff(t *testing.T) {
 			ended := openWaiters(t, n)
 			cutOff := func(d time.Duration) {
 				n.c.set(func(f *fakeConsensus) { f.held = true })
-				simtime.Sleep(d)
+				synctest.Sleep(d)
 				n.c.set(func(f *fakeConsensus) { f.held = false })
 				time.Sleep(time.Second)
 			}
@@ -108,7 +107,7 @@ func TestAgeOfSlowNode(t *testing.T) {
 				f.status.Leader = leader
 				f.held = true
 			})
-			simtime.Sleep(4 * time.Second)
+			synctest.Sleep(4 * time.Second)
 			if age := n.age(); (age > time.Second) != want {
 				t.Errorf("node 1 with the leader %d has the age %v", leader, age)
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -11,7 +12,6 @@ import (
 	"github.com/doozer-store/doozer/backup/archive"
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/wire"
 )
@@ -50,7 +50,7 @@ func TestAbortedBackupIsRepeated(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { _ = a.Run(ctx) })
-		simtime.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		cancel()
 		running.Wait()
 

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/backup/archive"
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 const every, keep = time.Minute, time.Minute
@@ -37,7 +37,7 @@ func withQuietStore(t *testing.T, log func(string), f func(q *quietStore, change
 		defer running.Wait()
 		defer cancel()
 
-		simtime.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		q.write()
 		files := q.files("*.changes")
 		if len(files) != 1 {
@@ -65,7 +65,7 @@ func (q *quietStore) write() {
 	rev, err := q.db.Set(q.Context(), "/a", nil)
 	q.check(err)
 	q.last = rev
-	simtime.Sleep(15 * time.Second)
+	synctest.Sleep(15 * time.Second)
 }
 
 // wantCovered checks that the archive is sound, and can restore the given time up to now.
@@ -99,7 +99,7 @@ func TestOldChangesAreDeleted(t *testing.T) {
 				for writes && time.Now().Before(end) {
 					q.write()
 				}
-				simtime.Sleep(time.Until(end))
+				synctest.Sleep(time.Until(end))
 				if _, err := os.Stat(first); !errors.Is(err, os.ErrNotExist) {
 					q.Errorf("the first change file is still there: %v", err)
 				}
@@ -114,7 +114,7 @@ func TestOldChangesAreDeleted(t *testing.T) {
 // If the directory is emptied while no change file is open, the next change brings a new backup.
 func TestEmptiedBetweenChangeFiles(t *testing.T) {
 	withQuietStore(t, nil, func(q *quietStore, _ string) {
-		simtime.Sleep(every)
+		synctest.Sleep(every)
 		for _, path := range q.files("*") {
 			q.check(os.Remove(path))
 		}
@@ -127,7 +127,7 @@ func TestEmptiedBetweenChangeFiles(t *testing.T) {
 func TestDeletedInAQuietStore(t *testing.T) {
 	withQuietStore(t, nil, func(q *quietStore, changeFile string) {
 		q.check(os.Remove(changeFile))
-		simtime.Sleep(15 * time.Second)
+		synctest.Sleep(15 * time.Second)
 		q.wantCovered(0)
 	})
 }
@@ -147,7 +147,7 @@ func TestChangeFilesEndBetweenBackups(t *testing.T) {
 			pause time.Duration
 			files int
 		}{{time.Second, 1}, {29 * time.Minute, 1}, {time.Minute, 2}} {
-			simtime.Sleep(step.pause)
+			synctest.Sleep(step.pause)
 			q.write()
 			if files := q.files("*.changes"); len(files) != step.files {
 				t.Fatalf("after another %v, the change files are %q, want %d", step.pause, files, step.files)

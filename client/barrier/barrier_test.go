@@ -16,7 +16,6 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 const ttl = sessiontest.TTL
@@ -54,7 +53,7 @@ func TestWait(t *testing.T) {
 				t.Error(err)
 			}
 			b = waitLater(t.Context(), p[1], 3)
-			simtime.Sleep(time.Hour)
+			synctest.Sleep(time.Hour)
 			if passed(a) || passed(b) {
 				t.Fatal("the barrier opened for two programs")
 			}
@@ -62,7 +61,7 @@ func TestWait(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		simtime.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		if left := st.Files("/barrier/**"); len(left) > 0 {
 			t.Error("remaining files:", left)
 		}
@@ -78,7 +77,7 @@ func TestDeadAlone(t *testing.T) {
 		dies.Client.Cut()
 		time.Sleep(2 * ttl)
 		first := waitLater(t.Context(), a, 2)
-		simtime.Sleep(2 * ttl)
+		synctest.Sleep(2 * ttl)
 		if passed(first) {
 			t.Fatal("the barrier opened for one program")
 		}
@@ -109,7 +108,7 @@ func TestDeath(t *testing.T) {
 			p[dead].Client.Cut()
 			time.Sleep(2 * ttl)
 			third := waitLater(t.Context(), p[2], 3)
-			simtime.Sleep(ttl)
+			synctest.Sleep(ttl)
 			if passed(third) || passed(waiting[1-dead]) {
 				t.Fatal("a dead program was counted")
 			}
@@ -117,7 +116,7 @@ func TestDeath(t *testing.T) {
 				t.Error(err)
 			}
 			p[dead].Client.Heal()
-			simtime.Sleep(ttl)
+			synctest.Sleep(ttl)
 			if passed(waiting[dead]) {
 				t.Error("the dead program has passed")
 			}
@@ -211,7 +210,7 @@ func TestSessionLostOnTheWay(t *testing.T) {
 				if !opened {
 					time.Sleep(30 * time.Second) // a creates its next file
 					second := waitLater(t.Context(), b, count)
-					simtime.Sleep(30 * time.Second)
+					synctest.Sleep(30 * time.Second)
 					if passed(first) || passed(second) {
 						t.Fatal("two programs have passed a barrier of three")
 					}

@@ -17,7 +17,6 @@ import (
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // paths lists the files of a store, except for those that belong to the given
@@ -101,7 +100,7 @@ func TestDeadLeaveNothing(t *testing.T) {
 			p.Client.Cut()
 			time.Sleep(2 * ttl)
 		}
-		simtime.Sleep(time.Hour)
+		synctest.Sleep(time.Hour)
 		if got := paths(st); got != stays {
 			t.Errorf("files:\n%s\nwant\n%s", got, stays)
 		}
@@ -138,7 +137,7 @@ func TestKilledAnywhere(t *testing.T) {
 				dead.Go(func() { useEverything(ctx, c) })
 				time.Sleep(3 * ttl)
 			}
-			simtime.Sleep(time.Hour)
+			synctest.Sleep(time.Hour)
 			if got := paths(st); got != stays {
 				t.Errorf("fault %d: files:\n%s\nwant\n%s", fault, got, stays)
 			}
@@ -176,19 +175,19 @@ func TestEntryDeletedByHand(t *testing.T) {
 		checkIdle := func(d time.Duration) {
 			t.Helper()
 			before := st.Count()
-			simtime.Sleep(d)
+			synctest.Sleep(d)
 			after := st.Count()
 			if n := after.Gets + after.Awaits - before.Gets - before.Awaits; n > 0 {
 				t.Errorf("%d reads, want 0", n)
 			}
 		}
 		checkIdle(ttl / 4)
-		simtime.Sleep(ttl)
+		synctest.Sleep(ttl)
 		if !l.Valid() {
 			t.Fatal("the leadership ended early:", context.Cause(l.Context()))
 		}
 		st.Del(l.Path())
-		simtime.Sleep(ttl / 3)
+		synctest.Sleep(ttl / 3)
 		if cause := context.Cause(l.Context()); !errors.Is(cause, session.ErrLost) {
 			t.Errorf("the cause is %v, want ErrLost", cause)
 		}

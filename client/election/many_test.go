@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -20,7 +21,6 @@ import (
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // leadAll wins n elections.
@@ -86,7 +86,7 @@ func TestManyLeaders(t *testing.T) {
 		groups := int64(len(all)+127) / 128
 
 		before := db.reads.Load()
-		simtime.Sleep(2 * time.Minute)
+		synctest.Sleep(2 * time.Minute)
 		if n := db.reads.Load() - before; n > 2*groups {
 			t.Errorf("%d reads in two minutes, want at most %d", n, 2*groups)
 		}
@@ -95,7 +95,7 @@ func TestManyLeaders(t *testing.T) {
 		}
 
 		c.Leader().Freeze()
-		simtime.Sleep(s.TTL())
+		synctest.Sleep(s.TTL())
 		var deletions client.Txn
 		for i := 0; i < 300; i += 3 {
 			deletions.Do = append(deletions.Do, client.DelOp(all[i].Path()))
@@ -103,7 +103,7 @@ func TestManyLeaders(t *testing.T) {
 		if _, err := db.Txn(t.Context(), deletions); err != nil {
 			t.Fatal(err)
 		}
-		simtime.Sleep(s.Interval())
+		synctest.Sleep(s.Interval())
 		for i, l := range all {
 			cause := context.Cause(l.Context())
 			if deleted := i < 300 && i%3 == 0; deleted != errors.Is(cause, session.ErrLost) {
@@ -137,13 +137,13 @@ func TestLeaderSendsNoPings(t *testing.T) {
 		defer s.Close()
 		leadAll(t, s, 1)
 		before := count()
-		simtime.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		if n := count() - before; n > 12 {
 			t.Errorf("a leader has sent %d pings in a minute, more than heartbeats", n)
 		}
 		go election.Campaign(t.Context(), s, "shard/0", "rival")
 		before = count()
-		simtime.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		if n := count() - before; n < 60 {
 			t.Errorf("a waiter has sent only %d pings in a minute", n)
 		}
@@ -160,7 +160,7 @@ func TestKeptLeaderLeavesSilentNode(t *testing.T) {
 		}
 		defer s.Close()
 		l := leadAll(t, s, 1)[0]
-		simtime.Sleep(2 * s.Interval()) // its Await is pending
+		synctest.Sleep(2 * s.Interval()) // its Await is pending
 		if err := s.Keep(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -176,11 +176,11 @@ func TestKeptLeaderLeavesSilentNode(t *testing.T) {
 				other = n
 			}
 		}
-		simtime.Sleep(2 * s.Interval())
+		synctest.Sleep(2 * s.Interval())
 		if _, err := other.Client().Del(t.Context(), l.Path()); err != nil {
 			t.Fatal(err)
 		}
-		simtime.Sleep(s.Interval())
+		synctest.Sleep(s.Interval())
 		if l.Valid() {
 			t.Error("the leader has not noticed the deletion")
 		}
@@ -194,17 +194,17 @@ func TestDeletionAtAnyMoment(t *testing.T) {
 		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 			p := sessiontest.Start(t, st)
 			all := leadAll(t, p.Session, 4)
-			simtime.Sleep(age)
+			synctest.Sleep(age)
 			before := st.Count().Awaits
 			if err := all[0].Resign(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			simtime.Sleep(0)
+			synctest.Sleep(0)
 			if n := st.Count().Awaits - before; n > 0 {
 				t.Errorf("after %v: a resignation has caused %d Awaits", age, n)
 			}
 			st.Del(all[2].Path())
-			simtime.Sleep(p.Interval())
+			synctest.Sleep(p.Interval())
 			if all[2].Valid() || countValid(all) != 2 {
 				t.Errorf("after %v: %d lead, want the two whose entries exist", age, countValid(all))
 			}
@@ -220,10 +220,10 @@ func TestLateLeadersShareRequests(t *testing.T) {
 			if _, err := election.Campaign(t.Context(), p.Session, fmt.Sprint("shard/", i), "me"); err != nil {
 				t.Fatal(err)
 			}
-			simtime.Sleep(7 * time.Second)
+			synctest.Sleep(7 * time.Second)
 		}
 		before := st.Count().Awaits
-		simtime.Sleep(10 * p.Interval())
+		synctest.Sleep(10 * p.Interval())
 		if n := st.Count().Awaits - before; n > 10 {
 			t.Errorf("%d Awaits during 10 heartbeats", n)
 		}
@@ -252,11 +252,11 @@ func TestCampaignAgainAfterOutage(t *testing.T) {
 				}
 			}()
 		}
-		simtime.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		c.Nodes()[0].Freeze()
-		simtime.Sleep(session.DefaultTTL + time.Second)
+		synctest.Sleep(session.DefaultTTL + time.Second)
 		c.Heal()
-		simtime.Sleep(session.DefaultTTL)
+		synctest.Sleep(session.DefaultTTL)
 		if n := terms.Load(); n != 2 {
 			t.Errorf("%d terms, want one before and one after the outage", n)
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // Even without another candidate, ObserveLive detects that the leader has died,
@@ -50,7 +49,7 @@ func TestObserveLive(t *testing.T) {
 		}
 		_, second := lead("b")
 		second.Cut()
-		simtime.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		if got, want := observe(func() {}), "false"; got != want {
 			t.Errorf("the leader died before the call: %s, want %s", got, want)
 		}

@@ -6,12 +6,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 func TestOutageEndsOneTerm(t *testing.T) {
@@ -47,14 +47,14 @@ func checkOutages(t *testing.T, begin func(*doozertest.Node)) {
 					return nil
 				})
 			})
-			simtime.Sleep(s.Interval() / 10)
+			synctest.Sleep(s.Interval() / 10)
 		}
 		for length := time.Duration(0); length <= 3*session.DefaultTTL; length += step {
 			begin(node)
-			simtime.Sleep(length)
+			synctest.Sleep(length)
 			c.Heal()
 			node.SlowDisk(20 * time.Millisecond)
-			simtime.Sleep(session.DefaultTTL)
+			synctest.Sleep(session.DefaultTTL)
 			for i := range elections {
 				leaders, ended := elections[i].leaders.Load(), elections[i].ended.Swap(0)
 				if leaders != 1 || ended > 1 {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // TestFollower checks that the view has all files of the group and the state of the
@@ -51,19 +50,19 @@ func TestFollower(t *testing.T) {
 		if m, ok := v.Master(); !ok || m.Addr != "h:1" {
 			t.Fatalf("%+v", m)
 		}
-		simtime.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		if v := f.View(); !v.Fresh || !v.MasterAlive {
 			t.Fatalf("%+v", v)
 		}
 		s.Close()
 		awaitView(t, f, func(v View) bool { return !v.MasterAlive && !v.Nodes[0].Alive })
 		c.Cut()
-		simtime.Sleep(3 * time.Second)
+		synctest.Sleep(3 * time.Second)
 		if f.View().Fresh {
 			t.Error("fresh without a store")
 		}
 		c.Heal()
-		simtime.Sleep(3 * time.Second)
+		synctest.Sleep(3 * time.Second)
 		if !f.View().Fresh {
 			t.Error("not fresh with a store")
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
@@ -11,7 +12,6 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // A kept lock outlives its program and is released only by Break.
@@ -27,7 +27,7 @@ func TestBreak(t *testing.T) {
 		}
 		a.Close()
 		next := acquireLater(t, b, "x")
-		simtime.Sleep(need.Size(time.Hour, 10*time.Hour))
+		synctest.Sleep(need.Size(time.Hour, 10*time.Hour))
 		if acquired(next) {
 			t.Fatal("another client acquired a kept lock")
 		}
@@ -144,7 +144,7 @@ func TestDeletedByHand(t *testing.T) {
 		st.Del(lk.Path())
 		time.Sleep(time.Second)
 		st.Set("/lock/x/e/zz", "not an entry")
-		simtime.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		if err := lk.Check(t.Context()); !errors.Is(err, session.ErrLost) || !cancelled(lk.Context()) {
 			t.Error("Check of a deleted entry:", err)
 		}

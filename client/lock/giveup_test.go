@@ -9,12 +9,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // Many calls give up on a busy lock after a short time, even while the store is
@@ -145,7 +145,7 @@ func TestCancelAnywhere(t *testing.T) {
 					// The cleanup may need the next heartbeat, which follows the timeout of this one.
 					time.Sleep(ttl)
 				}
-				simtime.Sleep(time.Second)
+				synctest.Sleep(time.Second)
 				if left := st.Files("/lock/x/e/*"); len(left) > 0 {
 					t.Fatalf("seed %d, round %d: entries remain after step %d with fault %d: %v", seed, round, step, fault, left)
 				}

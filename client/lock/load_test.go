@@ -5,12 +5,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // A read of the queue costs as much as the queue is long. These tests check that an event doesn't
@@ -58,11 +58,11 @@ func TestGivingUpCausesNoReads(t *testing.T) {
 					patient = append(patient, acquireLater(t, p, "x", limit))
 					acquireWithin(impatient, p, "x", limit)
 				}
-				simtime.Sleep(ttl / 2)
+				synctest.Sleep(ttl / 2)
 
 				before := st.Count().Walks
 				giveUp()
-				simtime.Sleep(ttl / 2) // the session deletes the entries in the background
+				synctest.Sleep(ttl / 2) // the session deletes the entries in the background
 				if reads := st.Count().Walks - before; reads > 0 {
 					t.Errorf("the queue was read %d times, want 0", reads)
 				}
@@ -93,11 +93,11 @@ func TestSilentWriterCausesNoReads(t *testing.T) {
 				for range 10 {
 					acquireLater(t, p, "x", Read())
 				}
-				simtime.Sleep(ttl / 2)
+				synctest.Sleep(ttl / 2)
 
 				before := st.Count().Walks
 				writer.Client.Cut()
-				simtime.Sleep(ttl * 3 / 4)
+				synctest.Sleep(ttl * 3 / 4)
 				if reads := st.Count().Walks - before; reads > 0 {
 					t.Errorf("the queue was read %d times, want 0", reads)
 				}
@@ -119,11 +119,11 @@ func TestDeathCausesNoReads(t *testing.T) {
 			acquireLater(t, dying, "x")
 			acquireLater(t, p, "x")
 		}
-		simtime.Sleep(ttl / 2)
+		synctest.Sleep(ttl / 2)
 
 		reads := countQueueReads(p)
 		dying.Client.Cut()
-		simtime.Sleep(takeoverBound)
+		synctest.Sleep(takeoverBound)
 		if n := reads.Load(); n > 0 {
 			t.Errorf("the queue was read %d times, want 0", n)
 		}
@@ -145,7 +145,7 @@ func TestSilentHolderCausesNoReads(t *testing.T) {
 
 		reads := countQueueReads(p)
 		holder.Client.Cut()
-		simtime.Sleep(ttl * 3 / 4)
+		synctest.Sleep(ttl * 3 / 4)
 		if n := reads.Load(); n > 0 {
 			t.Errorf("the queue was read %d times, want 0", n)
 		}
@@ -164,10 +164,10 @@ func TestDeadReadersCauseFewReads(t *testing.T) {
 		}
 		p.Client.Delay(time.Millisecond)
 		acquireLater(t, p, "x", Write())
-		simtime.Sleep(ttl / 4)
+		synctest.Sleep(ttl / 4)
 
 		reads := countQueueReads(p)
-		simtime.Sleep(takeoverBound)
+		synctest.Sleep(takeoverBound)
 		if n := reads.Load(); n > 1 {
 			t.Errorf("the queue was read %d times, want at most 1", n)
 		}
@@ -189,7 +189,7 @@ func TestReleasedReadersAreNotWatched(t *testing.T) {
 		time.Sleep(ttl / 2)
 		release(t, first)
 		release(t, last)
-		simtime.Sleep(ttl / 2)
+		synctest.Sleep(ttl / 2)
 
 		released := session.PathOf(quick.ID())
 		writer.Client.Fault(func(_, path string) fakestore.Fault {
@@ -198,7 +198,7 @@ func TestReleasedReadersAreNotWatched(t *testing.T) {
 			}
 			return fakestore.None
 		})
-		simtime.Sleep(ttl / 2)
+		synctest.Sleep(ttl / 2)
 	})
 }
 
@@ -222,7 +222,7 @@ func TestDeathCausesOneWrite(t *testing.T) {
 		acquireLater(t, busy, "x")
 		time.Sleep(ttl / 2)
 		finish()
-		simtime.Sleep(ttl / 2)
+		synctest.Sleep(ttl / 2)
 
 		var writes atomic.Int64
 		waiter.Client.Fault(func(op, path string) fakestore.Fault {
@@ -232,7 +232,7 @@ func TestDeathCausesOneWrite(t *testing.T) {
 			return fakestore.None
 		})
 		busy.Client.Cut()
-		simtime.Sleep(takeoverBound)
+		synctest.Sleep(takeoverBound)
 		if n := writes.Load(); n != 1 {
 			t.Errorf("the waiter sent %d deletions, want 1", n)
 		}

@@ -2,11 +2,11 @@ package lock
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // lose cuts p off until lk is lost. The session survives, because no other client waits.
@@ -32,11 +32,11 @@ func TestLostLockLeavesItsQueue(t *testing.T) {
 			}
 			lose(p, acquire(t, p, "x", kinds[0]))
 			again := acquireLater(t, p, "x", kinds[1])
-			simtime.Sleep(ttl - time.Millisecond)
+			synctest.Sleep(ttl - time.Millisecond)
 			if acquired(again) {
 				t.Fatalf("%s: the entry has left before a TTL had passed", name)
 			}
-			simtime.Sleep(time.Millisecond)
+			synctest.Sleep(time.Millisecond)
 			if !acquired(again) {
 				t.Errorf("%s: the lost lock still blocks its queue", name)
 			}
@@ -56,7 +56,7 @@ func TestReleaseOfLostLock(t *testing.T) {
 			}
 			return fakestore.None
 		})
-		simtime.Sleep(2 * ttl)
+		synctest.Sleep(2 * ttl)
 	})
 }
 
@@ -70,7 +70,7 @@ func TestKeepOutlastsLoss(t *testing.T) {
 		if err := p.Keep(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		simtime.Sleep(3 * ttl)
+		synctest.Sleep(3 * ttl)
 		if len(st.Files(lk.Path())) == 0 {
 			t.Error("the entry of the kept lock is gone")
 		}

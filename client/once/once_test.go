@@ -15,7 +15,6 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 const ttl = sessiontest.TTL
@@ -83,18 +82,18 @@ func TestEvery(t *testing.T) {
 		a, b := sessiontest.Start(t, st), sessiontest.Start(t, st)
 		stopA := r.start(t, a, "a", time.Hour)
 		stopB := r.start(t, b, "b", time.Hour)
-		simtime.Sleep(150 * time.Minute)
+		synctest.Sleep(150 * time.Minute)
 		r.expect(t, "a0 a60 a120")
 		if f := st.Files("/once/x"); len(f) != 1 || !strings.Contains(string(f[0].Value), `"error":"no paper"`) {
 			t.Errorf("%v", f)
 		}
 		stopA()
-		simtime.Sleep(time.Hour)
+		synctest.Sleep(time.Hour)
 		r.expect(t, "b180")
 		stopB()
 		time.Sleep(5 * time.Hour)
 		defer r.start(t, a, "a", time.Hour)()
-		simtime.Sleep(time.Hour)
+		synctest.Sleep(time.Hour)
 		r.expect(t, "a510 a540")
 	})
 }
@@ -109,14 +108,14 @@ func TestEveryDeath(t *testing.T) {
 		defer r.start(t, b, "b", time.Hour)()
 		time.Sleep(5 * time.Minute)
 		a.Client.Cut()
-		simtime.Sleep(time.Hour)
+		synctest.Sleep(time.Hour)
 		r.expect(t, "a0 b5")
 		a.Client.Heal()
 		time.Sleep(20 * time.Minute)
 		b.Client.Cut()
-		simtime.Sleep(10 * time.Minute)
+		synctest.Sleep(10 * time.Minute)
 		r.expect(t, "b65")
-		simtime.Sleep(40 * time.Minute)
+		synctest.Sleep(40 * time.Minute)
 		r.expect(t, "a125")
 		b.Client.Heal()
 	})
@@ -155,7 +154,7 @@ func TestTries(t *testing.T) {
 		j := Job{Schedule: schedule(t, hourly, err), Tries: 3, Retry: 5 * time.Minute, Log: func(text string) { log = append(log, text) }}
 		defer r.job(t, st, "a", j)()
 		defer r.job(t, st, "b", j)()
-		simtime.Sleep(90 * time.Minute)
+		synctest.Sleep(90 * time.Minute)
 		r.expect(t, "a0#1 a5#2 b10#3 b60#1 a65#2 b70#3")
 		if want := []time.Duration{0, 0, 0, time.Hour, time.Hour, time.Hour}; !slices.Equal(r.due, want) {
 			t.Errorf("due at %v, want %v", r.due, want)
@@ -188,7 +187,7 @@ func TestNow(t *testing.T) {
 		if err != nil || s.Output != "the end" || s.Began.Sub(r.began) < time.Hour || s.Next.Sub(r.began) != 150*time.Minute {
 			t.Errorf("%+v, %v", s, err)
 		}
-		simtime.Sleep(2 * time.Hour)
+		synctest.Sleep(2 * time.Hour)
 		r.expect(t, "a60#1 a150#1")
 	})
 }
@@ -220,7 +219,7 @@ func TestOldFile(t *testing.T) {
 		j := Job{Schedule: schedule(t, hourly, err)}
 		st.Set("/once/x", r.began.Add(-20*time.Minute).UTC().Format(`{"v":1,"due":"2006-01-02T15:04:05Z","took_ms":5,"host":"old"}`))
 		stop := r.job(t, st, "a", j)
-		simtime.Sleep(time.Hour)
+		synctest.Sleep(time.Hour)
 		r.expect(t, "a40#1")
 		stop()
 		st.Set("/once/x", `{"v":1,"due":"2099-01-02T15:04:05Z","took_ms":5,"host":"wrong"}`)
@@ -247,7 +246,7 @@ func TestClockBehind(t *testing.T) {
 			st.Stamp(func() time.Time { return time.Now().Add(c.behind) })
 			st.Set("/once/x", fmt.Sprintf(`{"v":1,"due":%q}`, r.began.Add(c.behind).Format(time.RFC3339)))
 			defer r.job(t, st, "a", Job{Schedule: period(time.Hour)})()
-			simtime.Sleep(20 * time.Minute)
+			synctest.Sleep(20 * time.Minute)
 			if f := st.Files("/once/x")[0]; !parseRecord(f.Value).Due.Equal(r.began.Add(c.behind)) {
 				t.Errorf("the last run was replaced by %s", f.Value)
 			}
@@ -255,7 +254,7 @@ func TestClockBehind(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.expect(t, "a20#1")
-			simtime.Sleep(80 * time.Minute)
+			synctest.Sleep(80 * time.Minute)
 			r.expect(t, c.want)
 		})
 	}
@@ -348,7 +347,7 @@ func TestValue(t *testing.T) {
 		if v, _ := all(); v["1"] != 100 || made != 1 {
 			t.Error("first call:", v, made)
 		}
-		simtime.Sleep(2 * time.Minute)
+		synctest.Sleep(2 * time.Minute)
 		if v, slowest := all(); v["1"] != 99 || v["2"] != 1 || slowest > 100*time.Millisecond {
 			t.Error("after it has expired:", v, slowest)
 		}

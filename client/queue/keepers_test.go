@@ -2,12 +2,12 @@ package queue
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session/httpsession"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // longIdle is enough time for an idle keeper to end, and for a sweep after that.
@@ -27,7 +27,7 @@ func TestIdleKeeperEnds(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			simtime.Sleep(longIdle)
+			synctest.Sleep(longIdle)
 			if left := st.Files("/lock/**"); len(left) > 0 {
 				t.Fatal("remaining files:", left)
 			}
@@ -46,13 +46,13 @@ func TestNeededKeeperStays(t *testing.T) {
 			}
 		})
 		reserve(t, q, p, "job", longIdle+time.Minute)
-		simtime.Sleep(longIdle + time.Minute)
+		synctest.Sleep(longIdle + time.Minute)
 		check(t, q, Stats{Ready: 1})
 
 		if err := reserve(t, q, p, "job", time.Second).Release(t.Context(), longIdle); err != nil {
 			t.Fatal(err)
 		}
-		simtime.Sleep(longIdle + time.Minute)
+		synctest.Sleep(longIdle + time.Minute)
 		check(t, q, Stats{Ready: 1})
 	})
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 const ttl = sessiontest.TTL
@@ -180,7 +179,7 @@ func TestWaiting(t *testing.T) {
 			}()
 			synctest.Wait()
 		}
-		simtime.Sleep(10 * ttl)
+		synctest.Sleep(10 * ttl)
 		check(t, q, Stats{Waiting: 5})
 		for want := range 2 {
 			put(t, q, "a")

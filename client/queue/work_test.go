@@ -5,13 +5,13 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // Work ends each job according to fn's result. A job that is running when the worker
@@ -68,7 +68,7 @@ func TestWorkDuringOutage(t *testing.T) {
 				return nil
 			})
 		}()
-		simtime.Sleep(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		select {
 		case err := <-ended:
 			t.Fatalf("returned during the outage: %v", err)

@@ -15,7 +15,6 @@ import (
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 const ttl = sessiontest.TTL
@@ -105,7 +104,7 @@ func TestWatch(t *testing.T) {
 			t.Error("leave after close:", err)
 		}
 		m3.Leave(t.Context())
-		simtime.Sleep(time.Hour)
+		synctest.Sleep(time.Hour)
 		w.expect(t, "4")
 		if w.sets != 9 {
 			t.Error(w.sets, "sets, want 9: the first one and 8 changes")
@@ -168,11 +167,11 @@ func TestBrake(t *testing.T) {
 				programs[i].Client.Cut()
 			}
 			count := func() int { return len(strings.Fields(w.String())) }
-			simtime.Sleep(3 * ttl)
+			synctest.Sleep(3 * ttl)
 			if n := count(); !slices.Contains(c.soon, n) {
 				t.Errorf("%d instances remain, want %v: %q", n, c.soon, w)
 			}
-			simtime.Sleep(owned.RemovalWindow + ttl)
+			synctest.Sleep(owned.RemovalWindow + ttl)
 			if n := count(); n != 3 {
 				t.Errorf("%d instances remain, want 3: %q", n, w)
 			}
@@ -314,18 +313,18 @@ func TestMembersShareGuard(t *testing.T) {
 		for port := 1; port < 10; port++ {
 			join(t, p, port)
 		}
-		simtime.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		before := st.Count().Wakes
 		if err := first.Leave(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		simtime.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		if wakes := st.Count().Wakes - before; wakes != 1 {
 			t.Errorf("%d watches have seen the change", wakes)
 		}
 		join(t, other, 10)
 		other.Client.Cut()
-		simtime.Sleep(3 * ttl)
+		synctest.Sleep(3 * ttl)
 		if n := len(st.Files(Dir + "/web/*")); n != 9 {
 			t.Errorf("%d instances remain, want 9", n)
 		}

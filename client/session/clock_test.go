@@ -7,10 +7,10 @@ import (
 	"os"
 	"os/exec"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // wrappedStore hides the type of the fake store, as a wrapper in a program's own
@@ -29,17 +29,17 @@ func TestBubbleTime(t *testing.T) {
 		}
 		defer s.Close()
 		l, ctx := span(t, s)
-		simtime.Sleep(time.Hour)
+		synctest.Sleep(time.Hour)
 		if !live(ctx) {
 			t.Fatal("lost while the store was reachable")
 		}
 		died := awaitDeath(t, st.Client(), l.ID())
-		simtime.Sleep(time.Hour)
+		synctest.Sleep(time.Hour)
 		if !live(ctx) || expired(died) {
 			t.Fatal("the session ended although its owner is alive")
 		}
 		c.Cut()
-		simtime.Sleep(DefaultTTL)
+		synctest.Sleep(DefaultTTL)
 		if !errors.Is(context.Cause(ctx), ErrLost) {
 			t.Error("the span lasted longer than the TTL")
 		}

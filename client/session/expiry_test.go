@@ -12,7 +12,6 @@ import (
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/internal/recipe"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/internal/timing"
 )
 
@@ -75,7 +74,7 @@ func TestLateBeatWins(t *testing.T) {
 			c.Cut()
 			time.Sleep(6 * time.Second)
 			c.Heal()
-			simtime.Sleep(1700 * time.Millisecond)
+			synctest.Sleep(1700 * time.Millisecond)
 		}
 		if expired(died) {
 			t.Error("the session expired although its owner reconnected in time")
@@ -190,11 +189,11 @@ func TestKept(t *testing.T) {
 		st.Set(PathOf("kept"), `{"v":1,"ttl_ms":0}`)
 		st.Set(PathOf("odd"), `?`)
 		kept, odd := awaitDeath(t, st.Client(), "kept"), awaitDeath(t, st.Client(), "odd")
-		simtime.Sleep(MaxTTL)
+		synctest.Sleep(MaxTTL)
 		if expired(kept) || expired(odd) {
 			t.Error("expired before the longest TTL")
 		}
-		simtime.Sleep(2 * MaxTTL)
+		synctest.Sleep(2 * MaxTTL)
 		if expired(kept) || !expired(odd) {
 			t.Error("kept:", expired(kept), "odd:", expired(odd))
 		}

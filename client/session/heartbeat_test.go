@@ -4,11 +4,11 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/internal/timing"
 )
 
@@ -40,7 +40,7 @@ func TestInStep(t *testing.T) {
 			open(t, all[i], TTL(ttl), InStep("g"))
 			time.Sleep(170 * time.Millisecond)
 		}
-		simtime.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		for i, s := range all {
 			n := len(s.at)
 			if last := all[0].at[len(all[0].at)-1]; !s.at[n-1].Equal(last) {
@@ -85,7 +85,7 @@ func TestHeartbeatsSharePhases(t *testing.T) {
 			open(t, all[i], TTL(3*interval))
 			time.Sleep(interval / sessions)
 		}
-		simtime.Sleep(3 * interval)
+		synctest.Sleep(3 * interval)
 		used := map[time.Duration]bool{}
 		for i, s := range all {
 			if d := s.at[1].Sub(s.at[0]); d <= interval*9/10 || d > interval {
@@ -132,11 +132,11 @@ func TestHeartbeatFollowsLateAcknowledgment(t *testing.T) {
 		c := st.Client()
 		s := open(t, c)
 		c.Fault(func(string, string) fakestore.Fault { return fakestore.LoseReply })
-		simtime.Sleep(s.Interval() + time.Second)
+		synctest.Sleep(s.Interval() + time.Second)
 		c.Fault(nil)
-		simtime.Sleep(s.TTL() * 2 / 3)
+		synctest.Sleep(s.TTL() * 2 / 3)
 		_, next := span(t, s)
-		simtime.Sleep(s.TTL())
+		synctest.Sleep(s.TTL())
 		if next.Err() != nil {
 			t.Error(context.Cause(next))
 		}

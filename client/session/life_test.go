@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // Another client decides to delete a session, but a heartbeat reaches the store
@@ -30,7 +30,7 @@ func TestBeatOvertakesDeletion(t *testing.T) {
 		died := awaitDeath(t, other, l.ID())
 		owner.Cut()
 		for range 100 { // many times the TTL of 10 s plus the expiry allowance
-			simtime.Sleep(3 * time.Second)
+			synctest.Sleep(3 * time.Second)
 			if len(st.Files(l.Path())) == 0 || expired(died) {
 				t.Fatalf("deleted after %d attempts that came after a heartbeat", overtaken)
 			}

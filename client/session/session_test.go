@@ -12,7 +12,6 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/internal/recipe"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // clock is a session clock that can jump ahead of Go's timers, as after a
@@ -66,7 +65,7 @@ func TestBeats(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		s := open(t, st.Client(), Who("me"))
 		l, ctx := span(t, s)
-		simtime.Sleep(5 * time.Minute)
+		synctest.Sleep(5 * time.Minute)
 		if !live(ctx) {
 			t.Error("a healthy session was lost:", context.Cause(ctx))
 		}
@@ -114,11 +113,11 @@ func TestLapse(t *testing.T) {
 		if got, want := l.Deadline(), sent+9*time.Second; got != want {
 			t.Errorf("deadline %v, want %v", got, want)
 		}
-		simtime.Sleep(l.Deadline() - s.Now() - time.Nanosecond)
+		synctest.Sleep(l.Deadline() - s.Now() - time.Nanosecond)
 		if !live(ctx) {
 			t.Error("lost before the deadline:", context.Cause(ctx))
 		}
-		simtime.Sleep(time.Nanosecond)
+		synctest.Sleep(time.Nanosecond)
 		if live(ctx) || !errors.Is(context.Cause(ctx), ErrLost) {
 			t.Error("held at the deadline:", context.Cause(ctx))
 		}
@@ -147,7 +146,7 @@ func TestSuspend(t *testing.T) {
 		s = open(t, st.Client(), WithClock(clk.now))
 		_, ctx = span(t, s)
 		clk.sleep(time.Hour)
-		simtime.Sleep(s.cfg.times.Check)
+		synctest.Sleep(s.cfg.times.Check)
 		if live(ctx) {
 			t.Error("the span did not end after a suspension")
 		}
@@ -301,7 +300,7 @@ func TestDiscard(t *testing.T) {
 		l.Discard("/lock/a/e/3", other-1) // the rev of an earlier file at the same path
 		time.Sleep(5 * time.Second)
 		c.Heal()
-		simtime.Sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		if left := st.Files("/lock/**"); len(left) != 1 || left[0].Path != "/lock/a/e/3" {
 			t.Error("remaining files:", left)
 		}
@@ -351,7 +350,7 @@ func TestDiscardRoom(t *testing.T) {
 		if err := l.Room(short); !errors.Is(err, context.DeadlineExceeded) {
 			t.Error("Room did not block:", err)
 		}
-		simtime.Sleep(10 * s.TTL())
+		synctest.Sleep(10 * s.TTL())
 		if l.over() {
 			t.Error("the life has ended")
 		}
@@ -360,7 +359,7 @@ func TestDiscardRoom(t *testing.T) {
 		if err := l.Room(t.Context()); err != nil {
 			t.Error(err)
 		}
-		simtime.Sleep(s.TTL() / 4)
+		synctest.Sleep(s.TTL() / 4)
 		if left := st.Files("/lock/**"); len(left) != 0 {
 			t.Error(len(left), "files remain")
 		}
@@ -398,7 +397,7 @@ func TestDiscardTogether(t *testing.T) {
 			l.Discard(path, rev)
 		}
 		c.Heal()
-		simtime.Sleep(s.TTL())
+		synctest.Sleep(s.TTL())
 		left := ""
 		for _, f := range st.Files("/lock/**") {
 			left += f.Path
@@ -439,7 +438,7 @@ func TestKeep(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.Cut()
-			simtime.Sleep(time.Hour)
+			synctest.Sleep(time.Hour)
 			if fault == fakestore.None && (!live(ctx) || !l.Safe(ctx)) {
 				t.Error("the span ended:", context.Cause(ctx))
 			}

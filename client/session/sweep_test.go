@@ -5,11 +5,11 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/internal/testutil/need"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // All recipes of a session share one sweep, which first ends the expired sessions.
@@ -45,7 +45,7 @@ func TestSweepOfManyDead(t *testing.T) {
 		open(t, st.Client(), TTL(3*time.Minute))
 		s := open(t, st.Client())
 		s.AfterSweep("", func(context.Context, Store) error { return nil })
-		simtime.Sleep(sweepInterval*3/2 + 2*DefaultTTL + time.Second)
+		synctest.Sleep(sweepInterval*3/2 + 2*DefaultTTL + time.Second)
 		if n := len(st.Files(Dir + "/*")); n != 2 {
 			t.Errorf("%d sessions remain, want the two live ones", n)
 		}
@@ -68,7 +68,7 @@ func TestSweepsAreShared(t *testing.T) {
 				return nil
 			})
 		}
-		simtime.Sleep(2 * sessions * sweepInterval)
+		synctest.Sleep(2 * sessions * sweepInterval)
 		if n := sweeps.Load(); n < sessions || n > 4*sessions {
 			t.Errorf("%d sweeps in %d intervals", n, 2*sessions)
 		}

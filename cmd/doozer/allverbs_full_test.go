@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 	"weak"
 
@@ -28,7 +29,6 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/restore"
 	"github.com/doozer-store/doozer/store"
 )
@@ -245,7 +245,7 @@ func TestFullStore(t *testing.T) {
 			acquired := s.start(func(ctx context.Context) error { _, err := lock.Acquire(ctx, next, "x"); return err })
 			s.awaitFiles("/lock/x/e/*", 2)
 			s.limit("/")
-			simtime.Sleep(2 * time.Minute) // the number of the heartbeat gets another digit
+			synctest.Sleep(2 * time.Minute) // the number of the heartbeat gets another digit
 			s.must(first.Check(s.Context()))
 			s.must(first.Release(s.Context()))
 			acquired()

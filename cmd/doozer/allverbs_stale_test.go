@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client/barrier"
@@ -23,7 +24,6 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/internal/testutil/output"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // TestNothingStale checks that no verb shows, waits for or repeats what a restore or the
@@ -65,7 +65,7 @@ func TestNothingStale(t *testing.T) {
 				<-running
 				return nil
 			})
-			simtime.Sleep(2 * session.DefaultTTL)
+			synctest.Sleep(2 * session.DefaultTTL)
 			clitest.Step{Line: "once --list", Stdout: `.*x +interrupted.*`}.On(s.T, s.Node)
 			if _, err := once.Now(s.Context(), s.DB, "x"); !errors.Is(err, once.ErrNoProgram) {
 				s.Errorf("Now returned %v", err)
@@ -86,7 +86,7 @@ func TestNothingStale(t *testing.T) {
 		}},
 		{verbs: "lock, elect, locks", what: "another mode", play: func(s scene) {
 			s.die(func(ss *session.Session) error { _, err := election.Campaign(s.Context(), ss, "x", ""); return err })
-			simtime.Sleep(2 * session.DefaultTTL)
+			synctest.Sleep(2 * session.DefaultTTL)
 			clitest.Step{Line: "locks", Stdout: `.*dead.*`}.On(s.T, s.Node)
 			_, err := lock.Acquire(s.Context(), s.session(s.DB), "x")
 			s.must(err)
@@ -256,13 +256,13 @@ func expireToken(s scene) {
 	}
 	s.run("access add web --read /a --token --for 1m")
 	warns("at first", false)
-	simtime.Sleep(50 * time.Second)
+	synctest.Sleep(50 * time.Second)
 	warns("near the end", true)
 	s.run("access add web --read /b")
 	warns("after a change", true)
 	s.restore(s.backup())
 	warns("after a restore", true)
-	simtime.Sleep(10 * time.Second)
+	synctest.Sleep(10 * time.Second)
 	warns("after the end", true)
 	s.run("access add web --token --for 90d")
 	warns("with a successor", false)

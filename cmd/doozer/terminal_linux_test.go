@@ -7,11 +7,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 var colorCode = regexp.MustCompile("\x1b\\[[0-9]*m")
@@ -79,10 +79,10 @@ func TestStatusOnTerminal(t *testing.T) {
 			t.Errorf("--wide shows\n%swant %s", got, want)
 		}
 		n.Cluster.Nodes()[2].Crash()
-		simtime.Sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		check(cli.Yellow, 1)
 		n.Cluster.Nodes()[1].Crash()
-		simtime.Sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		check(cli.Red, 2)
 	})
 }

@@ -3,11 +3,11 @@ package main
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/boot"
 )
 
@@ -19,7 +19,7 @@ func TestLookKeepsSilentSessions(t *testing.T) {
 		if _, err := db.Set(t.Context(), path, []byte(`{"v":1,"ttl_ms":15000}`)); err != nil {
 			t.Fatal(err)
 		}
-		simtime.Sleep(3 * time.Minute)
+		synctest.Sleep(3 * time.Minute)
 		if _, err := db.Get(t.Context(), path); err != nil {
 			t.Error(err)
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -16,7 +17,6 @@ import (
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/internal/testutil/reference"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/boot"
 )
 
@@ -82,7 +82,7 @@ func TestReferenceOfMetrics(t *testing.T) {
 		n := c.Leader()
 		fetch(t, c, "GET", n.URL()+"/v1/list?dir=/", "")
 		fetch(t, c, "POST", "http://"+n.EtcdAddr()+"/v3/kv/range", `{"key": "YQ=="}`)
-		simtime.Sleep(time.Second) // both requests have been counted
+		synctest.Sleep(time.Second) // both requests have been counted
 		scrapes += fetch(t, c, "GET", n.URL()+"/metrics", "")
 	})
 	// Only a node with --tls has the expiry of a certificate.

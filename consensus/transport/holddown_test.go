@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
-
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // badLink is the link from node 1 to node 3. Node 2 has good links to both.
@@ -98,7 +96,7 @@ func TestBlackHole(t *testing.T) {
 			t.Errorf("the relay is in use after %v, want at most 8s", took)
 		}
 		b.from.clearEvents()
-		simtime.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		if events := b.from.events(); len(events) > 0 {
 			t.Errorf("events %q: the node has returned to a route that carries no data", events)
 		}

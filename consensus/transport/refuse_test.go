@@ -17,7 +17,6 @@ import (
 
 	"github.com/doozer-store/doozer/internal/sys/repeatlog"
 	"github.com/doozer-store/doozer/internal/testutil/output"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
@@ -121,7 +120,7 @@ func TestRefusalsInTheLog(t *testing.T) {
 			_ = n.refusal(&peerpb.Hello{From: 3, Name: "c"}, errors.New("lost data"))
 			_ = n.refusal(&peerpb.Hello{From: 2, Name: "b"}, errors.New("no key"))
 		}
-		simtime.Sleep(repeatlog.Interval + time.Second)
+		synctest.Sleep(repeatlog.Interval + time.Second)
 		if got := log.String(); strings.Count(got, "peer refused") != 6 || strings.Count(got, "times=20") != 3 {
 			t.Errorf("logged:\n%s", got)
 		}

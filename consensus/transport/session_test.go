@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
@@ -34,7 +33,7 @@ func TestClock(t *testing.T) {
 			}
 		}
 		check("connected", time.Hour)
-		simtime.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		check("a minute later", time.Hour)
 		offset = -time.Hour
 		if err := errors.Join(ns[0].ReadClock(t.Context(), 2), ns[0].ReadClock(t.Context(), 3)); err != nil {

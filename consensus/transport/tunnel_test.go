@@ -21,7 +21,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/internal/testutil/output"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
@@ -79,7 +78,7 @@ func TestTunnel(t *testing.T) {
 		}
 
 		healed.Store(true)
-		simtime.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		wantRoute(t, first, 4)
 		for _, n := range ns {
 			if open := n.tunnels.Load(); open != 0 {

@@ -7,13 +7,13 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // TestFullStore checks that one failover after another succeeds in a full store, and is
@@ -132,9 +132,9 @@ func TestSmallerStore(t *testing.T) {
 		nodes[1].Crash()
 		nodes[2].Crash()
 		for range 3 {
-			simtime.Sleep(15 * time.Second)
+			synctest.Sleep(15 * time.Second)
 			nodes[0].Crash()
-			simtime.Sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			nodes[0].Restart()
 		}
 		if len(ended) > 0 {

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // A stalled backup gives up its spool when the node needs the room. The next one needs no spool.
@@ -27,10 +27,10 @@ func TestBackupYieldsDiskSpace(t *testing.T) {
 		db := c.open(n.Addr())
 		r, w := io.Pipe()
 		go func() { _ = w.CloseWithError(db.Backup(t.Context(), w)) }()
-		simtime.Sleep(checkFilesInterval)
+		synctest.Sleep(checkFilesInterval)
 
 		free.Store(n.disk.reserve() - 1)
-		simtime.Sleep(2 * checkFilesInterval)
+		synctest.Sleep(2 * checkFilesInterval)
 		if _, err := io.Copy(io.Discard, r); !errors.Is(err, client.ErrOverloaded) {
 			t.Errorf("the stalled backup: %v", err)
 		}

@@ -29,7 +29,6 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/ports"
@@ -366,7 +365,7 @@ func testQuarantine(t *testing.T, writes bool) {
 			if writes {
 				c.set("a", "/n", "again")
 			}
-			simtime.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 		}
 		if !strings.Contains(c.logs.String(), "first at /deep/down/x") {
 			t.Error("the log does not name /deep/down/x")

@@ -3,10 +3,10 @@ package boot
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -18,7 +18,7 @@ func TestLocalReadAfterRestart(t *testing.T) {
 		c.start(names...)
 		c.ready()
 		c.set("a", "/x", "last")
-		simtime.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		for _, name := range names {
 			for call, age := range c.localAges(name, "last") {
 				if age >= time.Second {

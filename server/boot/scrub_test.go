@@ -19,7 +19,6 @@ import (
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
@@ -356,7 +355,7 @@ func TestDamageReturns(t *testing.T) {
 		n := c.single(time.Second)
 		for range 24 {
 			c.harm("a", datadir.StateFile, flipBit)
-			simtime.Sleep(10 * time.Second)
+			synctest.Sleep(10 * time.Second)
 		}
 		if count := n.repairsMetric(); count < 3 || count > 4 {
 			t.Errorf("%d repairs in four minutes", count)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
@@ -17,7 +18,6 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/boot"
 )
 
@@ -126,10 +126,10 @@ func TestSweepLeavesIdleClusterAlone(t *testing.T) {
 		checkIdle := func() {
 			t.Helper()
 			db.Close() // it would ask for the nodes now and then
-			simtime.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 			defer func() { db = c.Client() }()
 			before := requests(t, web, c.Nodes()[0])
-			simtime.Sleep(3 * time.Minute)
+			synctest.Sleep(3 * time.Minute)
 			if after := requests(t, web, c.Nodes()[0]); before == "" || after != before {
 				t.Errorf("the requests have changed from\n%s\nto\n%s", before, after)
 			}
@@ -150,7 +150,7 @@ func TestSweepLeavesIdleClusterAlone(t *testing.T) {
 		}
 		checkIdle()
 		addDeadHolder(t, db)
-		simtime.Sleep(3 * time.Minute)
+		synctest.Sleep(3 * time.Minute)
 		for f, err := range db.Walk(t.Context(), "/lock/x/**") {
 			t.Errorf("%s remains (%v)", f.Path, err)
 		}
@@ -170,7 +170,7 @@ func TestSweepDeletesFilesWithoutSessions(t *testing.T) {
 			if _, err := db.Set(t.Context(), path, []byte(value)); err != nil {
 				t.Fatal(err)
 			}
-			simtime.Sleep(3 * time.Minute)
+			synctest.Sleep(3 * time.Minute)
 			if _, err := db.Get(t.Context(), path); !errors.Is(err, client.ErrNotExist) {
 				t.Errorf("%s remains: %v", path, err)
 			}
@@ -249,16 +249,16 @@ func TestSweepSparesLiveSessions(t *testing.T) {
 					defer s.Close()
 					ids[s] = s.ID()
 				}
-				simtime.Sleep(55 * time.Second)
+				synctest.Sleep(55 * time.Second)
 				for round := range 6 {
 					length := []time.Duration{40 * time.Second, 19 * time.Second, 150 * time.Second}[round%3]
 					begin(c)
-					simtime.Sleep(length)
+					synctest.Sleep(length)
 					c.Heal()
 					if name == "all nodes crash" {
 						all((*doozertest.Node).Restart)(c)
 					}
-					simtime.Sleep(77 * time.Second)
+					synctest.Sleep(77 * time.Second)
 					for s, id := range ids {
 						if s.ID() != id {
 							t.Errorf("round %d has ended the session with the TTL %v", round, s.TTL())
@@ -268,7 +268,7 @@ func TestSweepSparesLiveSessions(t *testing.T) {
 				}
 				db := c.Client()
 				dead := addDeadHolder(t, db)
-				simtime.Sleep(sweepBound)
+				synctest.Sleep(sweepBound)
 				if _, err := db.Get(t.Context(), dead); !errors.Is(err, client.ErrNotExist) {
 					t.Errorf("the dead session remains: %v", err)
 				}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/consensus"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // instantConsensus completes every call at once.
@@ -48,7 +47,7 @@ func TestWaitingRoom(t *testing.T) {
 			}
 			expect := func(want ...string) {
 				t.Helper()
-				simtime.Sleep(2 * time.Second)
+				synctest.Sleep(2 * time.Second)
 				mu.Lock()
 				defer mu.Unlock()
 				if !slices.Equal(got, want) {

@@ -8,8 +8,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // majority responds to requests after a delay, which a test may change.
@@ -93,7 +91,7 @@ func TestPace(t *testing.T) {
 		}
 		time.Sleep(idleConfirm / 4)
 		fresh.ReadIndex(time.Now().Add(time.Second), func(error) {})
-		simtime.Sleep(2 * idleConfirm)
+		synctest.Sleep(2 * idleConfirm)
 		if at := fresh.Confirmed(); !at.Equal(at.Truncate(idleConfirm)) {
 			t.Errorf("after a read, the node asks at %v, and not together with the others", at)
 		}
@@ -132,7 +130,7 @@ func TestReact(t *testing.T) {
 		m.set(-1, nil)
 		time.Sleep(12 * time.Second)
 		m.set(0, nil)
-		simtime.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		want := []string{"5s true false", "10s true true", "15s true true", "0s false false"}
 		if !slices.Equal(m.reacted, want) {
 			t.Errorf("got %q, want %q", m.reacted, want)

@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/quota"
 )
 
@@ -55,13 +54,13 @@ func TestStaleBytesCloseTheirConnection(t *testing.T) {
 		}
 		send()
 		send().received(size)
-		simtime.Sleep(2 * staleAfter)
+		synctest.Sleep(2 * staleAfter)
 		if closed.Load() != 0 {
 			t.Error("a connection was closed although memory is plentiful")
 		}
 		send()
 		send()
-		simtime.Sleep(staleAfter / 2)
+		synctest.Sleep(staleAfter / 2)
 		if closed.Load() != 1 || g.cfg.Shares.Unidentified.RequestsScarce() {
 			t.Errorf("%d connections were closed, want only the stale one", closed.Load())
 		}
@@ -80,7 +79,7 @@ func TestReceivedBytesAreNotStale(t *testing.T) {
 		}
 		u.received(size)
 		u.share.AddUnfinished(4 * size) // other connections make memory scarce
-		simtime.Sleep(staleAfter + time.Second)
+		synctest.Sleep(staleAfter + time.Second)
 	})
 }
 

@@ -12,7 +12,6 @@ import (
 
 	"google.golang.org/grpc/mem"
 
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
@@ -53,7 +52,7 @@ func TestSlowReaderIsNotStalled(t *testing.T) {
 		if closed.Load() {
 			t.Fatal("the connection was closed while its client was reading, want it open")
 		}
-		simtime.Sleep(2 * stall)
+		synctest.Sleep(2 * stall)
 		if !closed.Load() {
 			t.Errorf("the connection is open %v after its client has stopped reading, want it closed", 2*stall)
 		}

@@ -9,13 +9,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/backup/archive"
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/boot"
 	"github.com/doozer-store/doozer/server/restore"
 )
@@ -65,7 +65,7 @@ func startArchiver(t *testing.T, a *archive.Archiver) (stop func() error) {
 		return <-done
 	})
 	t.Cleanup(func() { stop() })
-	simtime.Sleep(settle)
+	synctest.Sleep(settle)
 	return stop
 }
 
@@ -75,7 +75,7 @@ func writeEach(t *testing.T, db *client.Client, values string) {
 		_, err := db.Set(t.Context(), fmt.Sprint("/k/", i), []byte{values[i]})
 		must(t, err)
 	}
-	simtime.Sleep(settle)
+	synctest.Sleep(settle)
 }
 
 func smallLog(c *boot.Config) { c.SegmentBytes = 64 << 10 }
@@ -200,7 +200,7 @@ func TestArchiverOutlivesItsHistory(t *testing.T) {
 			writeEach(t, a.DB, "aaaa")
 			forked := time.Now()
 			returnTo(t, n, other, tt.outage)
-			simtime.Sleep(30 * time.Second)
+			synctest.Sleep(30 * time.Second)
 			if err := stop(); err == nil || !strings.Contains(err.Error(), "replaced without a restore") {
 				t.Errorf("%v: the archiver ends with %v", tt, err)
 			}
@@ -237,7 +237,7 @@ func TestHeartbeatsHideNoFork(t *testing.T) {
 					_, err := db.Txn(t.Context(), client.Txn{Do: []client.Op{op}})
 					must(t, err)
 				}
-				simtime.Sleep(settle)
+				synctest.Sleep(settle)
 			}
 			beat := client.SetOp("/beat", nil)
 			n, dir := c.Nodes()[0], t.TempDir()
@@ -296,7 +296,7 @@ func TestOneHistoryOfTwoArchivers(t *testing.T) {
 			c.Nodes()[0].Restart()
 			_, err = db.Txn(t.Context(), client.Txn{Do: []client.Op{client.SetOp("/secret/a", nil), client.SetOp("/a", nil)}})
 			must(t, err)
-			simtime.Sleep(2 * settle)
+			synctest.Sleep(2 * settle)
 		}
 		must(t, errors.Join(stops[0](), stops[1]()))
 		got, err := restore.FromBackup(t.Context(), restore.Options{From: merged(t, dirs...), DataDir: t.TempDir()})

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/backup/archive"
@@ -15,7 +16,6 @@ import (
 	"github.com/doozer-store/doozer/client/sequence"
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/restore"
@@ -77,7 +77,7 @@ func TestRestoreToEarlierMoment(t *testing.T) {
 		record := func(dir string, write func()) {
 			stop := startArchiver(t, &archive.Archiver{DB: db, Dir: dir, Every: time.Hour})
 			write()
-			simtime.Sleep(settle)
+			synctest.Sleep(settle)
 			must(t, stop())
 		}
 		record(dir, func() {
@@ -169,7 +169,7 @@ func TestSecondRestore(t *testing.T) {
 				rev, err = db.Txn(t.Context(), client.Txn{Do: []client.Op{op}})
 				must(t, err)
 			}
-			simtime.Sleep(settle)
+			synctest.Sleep(settle)
 			must(t, stop())
 			time.Sleep(time.Hour)
 			return rev

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -17,7 +18,6 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/keys"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/boot"
 	"github.com/doozer-store/doozer/server/restore"
@@ -180,7 +180,7 @@ func TestCopyWithLaterMark(t *testing.T) {
 			rev, err := db.Set(t.Context(), "/a", nil)
 			must(t, err)
 			revs = append(revs, rev)
-			simtime.Sleep(settle)
+			synctest.Sleep(settle)
 		}
 		must(t, stop())
 	})

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/doozertest"
@@ -17,7 +18,6 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/boot"
 )
 
@@ -150,7 +150,7 @@ func brokenLinks(t *testing.T, c *doozertest.Cluster) []string {
 func healLinks(t *testing.T, c *doozertest.Cluster) {
 	t.Helper()
 	c.Heal()
-	simtime.Sleep(3 * time.Second)
+	synctest.Sleep(3 * time.Second)
 	if broken := brokenLinks(t, c); len(broken) > 0 {
 		t.Fatalf("broken links 3s after healing: %v, want none", broken)
 	}

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/boot"
 	"github.com/doozer-store/doozer/server/ctl"
 )
@@ -71,11 +71,11 @@ func TestHungDiskIsReplaced(t *testing.T) {
 				n := w.nodeWith(role)
 				n.HangDisk()
 				w.must(w.write())
-				simtime.Sleep(consensus.HungAfter + time.Second)
+				synctest.Sleep(consensus.HungAfter + time.Second)
 				w.wantHung(n)
 				w.wantStandby("d")
 
-				simtime.Sleep(swapAfter)
+				synctest.Sleep(swapAfter)
 				w.wantStandby(n.Name())
 				second := w.c.Leader()
 				second.Crash()
@@ -104,14 +104,14 @@ func TestAllDisksHang(t *testing.T) {
 		if w.write() == nil {
 			w.t.Error("a write succeeded without a disk")
 		}
-		simtime.Sleep(2 * swapAfter)
+		synctest.Sleep(2 * swapAfter)
 		w.wantHung(voters...)
 		_, err := w.db.Get(w.ctx, countFile)
 		w.must(err)
 
 		w.c.Heal()
 		w.must(w.write())
-		simtime.Sleep(healTime)
+		synctest.Sleep(healTime)
 		w.wantHung()
 		w.wantStandby("d")
 		if got := w.term(); got != term {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -16,7 +17,6 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // These tests check that what a node says about its health is true.
@@ -126,11 +126,11 @@ func TestNodeThatServesNothing(t *testing.T) {
 					}
 					_, err = w.openOnly(w.others(n)...).Set(w.ctx, "/large", make([]byte, 4096))
 					w.must(err)
-					simtime.Sleep(warnWithin - time.Since(began))
+					synctest.Sleep(warnWithin - time.Since(began))
 					w.wantStale(n)
 					w.c.Heal()
 					n.WaitReady()
-					simtime.Sleep(healTime)
+					synctest.Sleep(healTime)
 					w.wantStale(nil)
 				}
 			})
@@ -157,12 +157,12 @@ func TestLeaderThatCommitsNothing(t *testing.T) {
 		if w.write() == nil {
 			w.t.Error("a write succeeded without a majority")
 		}
-		simtime.Sleep(warnWithin - time.Since(began))
+		synctest.Sleep(warnWithin - time.Since(began))
 		if !warns() {
 			w.t.Error("the leader does not warn")
 		}
 		w.c.Heal()
-		simtime.Sleep(healTime)
+		synctest.Sleep(healTime)
 		if warns() {
 			w.t.Error("the leader still warns")
 		}
@@ -241,7 +241,7 @@ func TestSlowIsNotStale(t *testing.T) {
 					writers.Go(func() { writeLarge(promise{w, "large values arrive"}) })
 				}
 				for ctx.Err() == nil {
-					simtime.Sleep(1337 * time.Millisecond)
+					synctest.Sleep(1337 * time.Millisecond)
 					for _, n := range w.c.Nodes() {
 						if s := w.statusOf(n); s.Warning != "" || s.NotReady != "" {
 							w.t.Fatalf("%s warns %q, and is not ready: %q", n.Name(), s.Warning, s.NotReady)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
@@ -13,7 +14,6 @@ import (
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 const (
@@ -86,7 +86,7 @@ func (w *world) suffer(f fault, who string, nodes ...*doozertest.Node) {
 	for range f.large {
 		writers.Go(func() { writeLarge(promise{w, "large values arrive"}) })
 	}
-	simtime.Sleep(faultTime)
+	synctest.Sleep(faultTime)
 	writers.Wait()
 	w.check("")
 
@@ -100,7 +100,7 @@ func (w *world) suffer(f fault, who string, nodes ...*doozertest.Node) {
 		}
 		n.WaitReady()
 	}
-	simtime.Sleep(healTime)
+	synctest.Sleep(healTime)
 	if now := w.term(); leaderStays && now != term {
 		promise{w, "the leader stays"}.broken("the term rose from %d to %d", term, now)
 	}

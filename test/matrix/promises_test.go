@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
@@ -14,7 +15,6 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/internal/timing"
 	"github.com/doozer-store/doozer/server/restore"
 )
@@ -151,7 +151,7 @@ func serializability(p promise) func() {
 		})
 	}
 	return func() {
-		simtime.Sleep(2 * pace)
+		synctest.Sleep(2 * pace)
 		if reads.Swap(0) == 0 {
 			p.broken("no read has succeeded")
 		}
@@ -181,7 +181,7 @@ func following(p promise) func() {
 	}
 	return func() {
 		last := p.counter.last()
-		simtime.Sleep(pace + p.fault.lag)
+		synctest.Sleep(pace + p.fault.lag)
 		for n, next := range seen {
 			if got := int(next.Load()) - 1; got < last {
 				p.broken("the watch that began at %s has %d, but %d was written", n.Name(), got, last)

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 const ttl = sessiontest.TTL
@@ -36,7 +36,7 @@ func TestCreate(t *testing.T) {
 				t.Error(err)
 			}
 			p.Client.Fault(nil)
-			simtime.Sleep(ttl)
+			synctest.Sleep(ttl)
 			n := len(st.Files(Services + "/**"))
 			if err != nil && n != 0 || err == nil && (n != 1 || SessionOf(f.Path) != p.ID()) {
 				t.Errorf("fault %d: %v, %d files", fault, err, n)
@@ -71,7 +71,7 @@ func TestSweep(t *testing.T) {
 		if n := len(st.Files(Services + "/x/*")); n != 5 { // a third of six files is deleted, and the live session's file remains
 			t.Error(n, "files after a sweep")
 		}
-		simtime.Sleep(10 * time.Minute)
+		synctest.Sleep(10 * time.Minute)
 		if n, m := len(st.Files(Services+"/x/*")), len(st.Files(Barriers+"/**")); n != 1 || m != 0 {
 			t.Error(n, m, "files after all sweeps")
 		}

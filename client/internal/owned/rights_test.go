@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -17,7 +18,6 @@ import (
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/internal/testutil/output"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/boot"
 )
 
@@ -55,7 +55,7 @@ func TestSweepWithFewRights(t *testing.T) {
 				kept := tc.use(t, live, 2)
 
 				const sweeps = 5 * time.Minute
-				simtime.Sleep(sweeps)
+				synctest.Sleep(sweeps)
 				if _, err := admin.Get(t.Context(), leftover); err == nil {
 					t.Errorf("%s still exists", leftover)
 				}

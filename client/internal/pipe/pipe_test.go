@@ -14,8 +14,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
-
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // fakeStream is a pipe's stream without a network. The test plays the node.
@@ -430,7 +428,7 @@ func TestLateCall(t *testing.T) {
 		if !p.Offer(k, time.Now()) {
 			t.Fatal("Offer = false, want true")
 		}
-		simtime.Sleep(k.Patience)
+		synctest.Sleep(k.Patience)
 		if out := p.Withdraw(k); out != Canceled || len(k.Done()) != 0 {
 			t.Errorf("Withdraw = %d and leaves %d outcomes, want Canceled and none", out, len(k.Done()))
 		}

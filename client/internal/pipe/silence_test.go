@@ -7,8 +7,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // starve keeps m's timer from running for d.
@@ -138,7 +136,7 @@ func TestMonitor(t *testing.T) {
 					return s
 				}
 				tt.run(m, add("a"), add("b"))
-				simtime.Sleep(time.Minute)
+				synctest.Sleep(time.Minute)
 				mu.Lock()
 				defer mu.Unlock()
 				if !slices.Equal(got, tt.want) || m.Silence() != 0 {

@@ -2,9 +2,8 @@ package route
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 func TestStagger(t *testing.T) {
@@ -15,9 +14,9 @@ func TestStagger(t *testing.T) {
 		r.Go(func() { (&search{r: r.Router}).race(r.ctx, r.Nodes.all) })
 		open := [4]int32{1}
 		for i, pause := range []time.Duration{dialStagger, slowStagger, slowStagger} {
-			simtime.Sleep(pause - ms)
+			synctest.Sleep(pause - ms)
 			r.wantOpen(open)
-			simtime.Sleep(ms)
+			synctest.Sleep(ms)
 			open[i+1] = 1
 			r.wantOpen(open)
 		}

@@ -3,12 +3,12 @@ package httpsession
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/registry"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // addrs returns the addresses of the service web. It reads the files, because a
@@ -63,7 +63,7 @@ func TestDeadInstances(t *testing.T) {
 			time.Sleep(10 * linger)
 			kills[dead]()
 			nodes[dead].Close()
-			simtime.Sleep(ttl + ttl/4)
+			synctest.Sleep(ttl + ttl/4)
 			if got := addrs(st); got != want {
 				t.Errorf("%s remain, want %s", got, want)
 			}
@@ -76,11 +76,11 @@ func TestLastInstance(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		n := startNode(t, st)
 		n.join(t, 1)()
-		simtime.Sleep(ttl + time.Second)
+		synctest.Sleep(ttl + time.Second)
 		if got := addrs(st); got != "[]" {
 			t.Errorf("%s remain", got)
 		}
-		simtime.Sleep(2 * linger)
+		synctest.Sleep(2 * linger)
 		n.guards.mu.Lock()
 		defer n.guards.mu.Unlock()
 		if len(n.guards.running) > 0 {
@@ -98,11 +98,11 @@ func TestManyDeadInstances(t *testing.T) {
 		for i := 2; i <= 12; i++ {
 			nodes[i%3].join(t, i)()
 		}
-		simtime.Sleep(owned.RemovalWindow)
+		synctest.Sleep(owned.RemovalWindow)
 		if left := len(st.Files("/service/web/*")); left != 7 && left != 8 { // a removal in progress may count twice
 			t.Errorf("%d of 12 remain", left)
 		}
-		simtime.Sleep(10 * owned.RemovalWindow)
+		synctest.Sleep(10 * owned.RemovalWindow)
 		if got := addrs(st); got != "[h:1]" {
 			t.Errorf("%s remain", got)
 		}

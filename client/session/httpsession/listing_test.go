@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -49,7 +48,7 @@ func TestLongQueue(t *testing.T) {
 			if r := n.enqueue(t, id, tt.waiter, crowd, crowd); r.Held || r.Ahead != tt.ahead {
 				t.Errorf("%s: the last waiter got %+v, want %d ahead", tt.waiter, r, tt.ahead)
 			}
-			simtime.Sleep(listingAge)
+			synctest.Sleep(listingAge)
 
 			before := st.Count()
 			held := make([]bool, crowd+1)
@@ -81,7 +80,7 @@ func TestWriterBehindManyReaders(t *testing.T) {
 		n := startNode(t, st)
 		id, _ := n.live(t)
 		n.enqueue(t, id, `"mode":"read"`, 1, crowd)
-		simtime.Sleep(listingAge)
+		synctest.Sleep(listingAge)
 		before := st.Count().Gets
 		r := n.enqueue(t, id, `"mode":"write"`, crowd+1, crowd+1)
 		if gets := st.Count().Gets - before; r.Held || gets > 20 {

@@ -12,7 +12,6 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -138,11 +137,11 @@ func TestHolderLeavesNothing(t *testing.T) {
 				if end != "" {
 					n.want(t, 200, end, id)
 				} else { // it dies
-					simtime.Sleep(ttl)
+					synctest.Sleep(ttl)
 					if _, err := st.Client().Get(t.Context(), session.PathOf(id)); err != nil {
 						t.Errorf("the session ended within its TTL: %v", err)
 					}
-					simtime.Sleep(ttl * 6 / 10)
+					synctest.Sleep(ttl * 6 / 10)
 				}
 				if left := st.Files("/lock/**"); len(left) > 0 {
 					t.Errorf("%s, then %q: %v remain", pair[0], end, left)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
@@ -13,7 +14,6 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // startSweep sweeps while st has files in the directory of sessions. The result is done when
@@ -38,11 +38,11 @@ func TestSweep(t *testing.T) {
 		}
 		n.Close()
 		running := startSweep(t, st, st.Client())
-		simtime.Sleep(sweepInterval)
+		synctest.Sleep(sweepInterval)
 		if left := st.Files("/**"); len(left) != 2 {
 			t.Errorf("%v remain, want two thirds of the instances", left)
 		}
-		simtime.Sleep(3 * sweepInterval)
+		synctest.Sleep(3 * sweepInterval)
 		if left := st.Files("/**"); len(left) > 0 || running.Err() == nil {
 			t.Errorf("%v remain, and the sweep's error is %v", left, running.Err())
 		}
@@ -76,7 +76,7 @@ func TestSweepKeeps(t *testing.T) {
 			return fakestore.None
 		})
 		startSweep(t, st, c)
-		simtime.Sleep(2 * session.MaxTTL)
+		synctest.Sleep(2 * session.MaxTTL)
 	})
 }
 
@@ -85,9 +85,9 @@ func TestSweepSkipsLiveSessions(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		sessiontest.Start(t, st)
 		sessiontest.Start(t, st, session.TTL(time.Minute))
-		simtime.Sleep(time.Second) // so that no list coincides with a heartbeat
+		synctest.Sleep(time.Second) // so that no list coincides with a heartbeat
 		startSweep(t, st, st.Client())
-		simtime.Sleep(3 * sweepInterval)
+		synctest.Sleep(3 * sweepInterval)
 		if n := st.Count().Gets; n > 0 {
 			t.Errorf("%d reads of files", n)
 		}
@@ -102,7 +102,7 @@ func TestSweepWithLongTTLs(t *testing.T) {
 			st.Set(session.PathOf(fmt.Sprintf("%032x", i)), `{"v":1,"ttl_ms":3600000}`)
 		}
 		startSweep(t, st, st.Client())
-		simtime.Sleep(sweepInterval + time.Second)
+		synctest.Sleep(sweepInterval + time.Second)
 		st.Set(session.PathOf(strings.Repeat("f", 32)), `{"v":1,"ttl_ms":15000}`)
 		for _, step := range []struct {
 			after time.Duration
@@ -112,7 +112,7 @@ func TestSweepWithLongTTLs(t *testing.T) {
 			{58 * time.Minute, long},
 			{3 * time.Minute, 0},
 		} {
-			simtime.Sleep(step.after)
+			synctest.Sleep(step.after)
 			if n := len(st.Files(session.Dir + "/*")); n != step.want {
 				t.Errorf("after another %v: %d sessions, want %d", step.after, n, step.want)
 			}
@@ -134,14 +134,14 @@ func TestSweepSparesAgents(t *testing.T) {
 		st.Set("/redis/g/node/n", string(node.Encode()))
 		st.Set("/redis/g/master", string(register.Encode()))
 		startSweep(t, st, st.Client())
-		simtime.Sleep(3 * sweepInterval)
+		synctest.Sleep(3 * sweepInterval)
 		if left := st.Files(session.Dir + "/*"); len(left) != 2 {
 			t.Errorf("%v remain, want the sessions of both agents", left)
 		}
 
 		register.Session = second
 		st.Set("/redis/g/master", string(register.Encode()))
-		simtime.Sleep(2 * sweepInterval)
+		synctest.Sleep(2 * sweepInterval)
 		if left := st.Files(session.Dir + "/*"); len(left) != 1 {
 			t.Errorf("%v remain, want only the second session", left)
 		}
@@ -155,14 +155,14 @@ func TestTidyingDelaysNoExpiry(t *testing.T) {
 			st.Set(fmt.Sprintf("/lock/order/%d/conf", i), `{"v":1,"mode":"mutex","limit":1}`)
 		}
 		go Sweep(t.Context(), slowLocks{st.Client()}, func() bool { return true })
-		simtime.Sleep(sweepInterval + time.Second)
+		synctest.Sleep(sweepInterval + time.Second)
 		dead := session.PathOf(strings.Repeat("d", 32))
 		st.Set(dead, `{"v":1,"ttl_ms":15000}`)
-		simtime.Sleep(2*quietTime + ttl)
+		synctest.Sleep(2*quietTime + ttl)
 		if len(st.Files(dead)) > 0 {
 			t.Error("the dead session remains")
 		}
-		simtime.Sleep(slowWrite)
+		synctest.Sleep(slowWrite)
 		if n := len(st.Files("/lock/**")); n > 0 {
 			t.Errorf("%d files remain after the time of one write", n)
 		}
@@ -195,7 +195,7 @@ func TestSweepPassesOddFiles(t *testing.T) {
 		c := st.Client()
 		c.Delay(time.Millisecond)
 		go Sweep(t.Context(), c, func() bool { return true })
-		simtime.Sleep(sweepInterval + time.Second)
+		synctest.Sleep(sweepInterval + time.Second)
 		for _, f := range st.Files("/**") {
 			if !strings.Contains(f.Path, odd) {
 				t.Error(f.Path, "remains")

@@ -2,10 +2,10 @@ package line
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // After an outage, a holder loses its entry, unless it has asked to keep it.
@@ -17,9 +17,9 @@ func TestOutlastsOutage(t *testing.T) {
 				t.Fatal(err)
 			}
 			p.Client.Cut()
-			simtime.Sleep(10 * sessiontest.TTL)
+			synctest.Sleep(10 * sessiontest.TTL)
 			p.Client.Heal()
-			simtime.Sleep(3 * sessiontest.TTL)
+			synctest.Sleep(3 * sessiontest.TTL)
 			if remains := len(st.Files("/lock/x/e/*")) == 1; remains != outlasts {
 				t.Errorf("with OutlastsOutage %t, the entry remains: %t", outlasts, remains)
 			}

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/internal/sys/sleep"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // server answers after a delay. Tests change it only while no lookup is pending.
@@ -67,7 +66,7 @@ func TestLookup(t *testing.T) {
 			if took := time.Since(began); got != step.want || (err != nil) != (got == "") || took != step.after {
 				t.Errorf("%s: %q, %v after %v; want %q after %v", step.name, got, err, took, step.want, step.after)
 			}
-			simtime.Sleep(step.delay)
+			synctest.Sleep(step.delay)
 		}
 	})
 }

@@ -6,8 +6,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 func TestLog(t *testing.T) {
@@ -32,12 +30,12 @@ func TestLog(t *testing.T) {
 		}
 		add("api", "api")
 		expect("web:0 1", "api 1")
-		simtime.Sleep(Interval + time.Second)
+		synctest.Sleep(Interval + time.Second)
 		expect("web:99 99")
 		add("web", "web")
 		add("api", "api")
 		expect("api 1")
-		simtime.Sleep(3 * Interval)
+		synctest.Sleep(3 * Interval)
 		expect("web 1")
 
 		for i := range 2 * maxKeys {
@@ -47,7 +45,7 @@ func TestLog(t *testing.T) {
 		l.Close()
 		expect(fmt.Sprint("many ", maxKeys-1))
 		add("web", "late")
-		simtime.Sleep(3 * Interval)
+		synctest.Sleep(3 * Interval)
 		expect()
 	})
 }

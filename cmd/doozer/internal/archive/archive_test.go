@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/backup"
@@ -21,7 +22,6 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/files"
 	"github.com/doozer-store/doozer/internal/testutil/output"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
 )
@@ -53,13 +53,13 @@ func TestArchiveAlive(t *testing.T) {
 		for range 2 {
 			a := n.Start(t, "archive", dir)
 			for range 3 {
-				simtime.Sleep(20 * time.Second)
+				synctest.Sleep(20 * time.Second)
 				if got := age(); got < 0 || got > 5*time.Second {
 					t.Errorf("while the archiver runs, the archive ends %v ago", got)
 				}
 			}
 			a.End(t)
-			simtime.Sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			if got := age(); got < time.Minute {
 				t.Errorf("a minute after the archiver stopped, the archive ends %v ago", got)
 			}

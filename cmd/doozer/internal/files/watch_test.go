@@ -23,7 +23,6 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/output"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/boot"
 )
 
@@ -300,7 +299,7 @@ func TestWaitForStore(t *testing.T) {
 		program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 			n.Cluster.Nodes()[0].Stop()
 			w := n.Start(t, verb, "/a", "--from", "11")
-			simtime.Sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			if got := w.Stderr.String(); strings.Count(got, "\n") != 1 ||
 				!strings.HasPrefix(got, "doozer: "+verb+" /a: no node can be reached") || !strings.HasSuffix(got, "; waiting for the store\n") {
 				t.Errorf("%s: stderr %q", verb, got)

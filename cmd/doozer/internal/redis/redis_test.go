@@ -16,7 +16,6 @@ import (
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 var program = clitest.Of(Register)
@@ -279,7 +278,7 @@ func TestRedisStatusOfSilentAgents(t *testing.T) {
 		for _, path := range []string{"/session/1.a", "/session/1.b"} {
 			n.Write(t, path, `{"v":1,"ttl_ms":2000,"beat":1,"mark":"x"}`)
 		}
-		simtime.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		inv := n.Do("", "redis", "status", "-o", "json")
 		var g groupJSON
 		if err := json.Unmarshal(inv.Stdout.Bytes(), &g); err != nil {

@@ -10,12 +10,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // copyTLS is the template of the manual.
@@ -68,7 +68,7 @@ func TestDirectoryFollowsStore(t *testing.T) {
 		n.Write(t, "/tls/key", "\xff\x00\r\n")
 		n.Write(t, "/tls/old", "secret")
 		n.Start(t, "render", template, link+"/")
-		simtime.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		expectOnly(t, link, map[string]string{"key": "\xff\x00\r\n", "old": "secret", "sub/empty": ""})
 		modes := func(names ...string) (list []fs.FileMode) {
 			for _, name := range names {
@@ -84,7 +84,7 @@ func TestDirectoryFollowsStore(t *testing.T) {
 		t.Cleanup(func() { _ = os.Chmod(link, 0o700) })
 		_, err := n.DB.Txn(t.Context(), client.Txn{Do: []client.Op{client.DelOp("/tls/old"), client.SetOp("/tls/cert", []byte("c"))}})
 		must(t, err)
-		simtime.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		expectOnly(t, link, map[string]string{"key": "\xff\x00\r\n", "cert": "c", "sub/empty": ""})
 		if got := fmt.Sprintf("%o", modes(".", "key", "cert", "sub/empty")); got != "[550 400 440 600]" {
 			t.Errorf("the later modes are %s", got)
@@ -92,7 +92,7 @@ func TestDirectoryFollowsStore(t *testing.T) {
 
 		version, _ := os.Readlink(link)
 		n.Write(t, "/tls/cert", "c")
-		simtime.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		if now, _ := os.Readlink(link); now != version {
 			t.Error("the same files were written again")
 		}
@@ -139,7 +139,7 @@ func TestLeftoversAreRemoved(t *testing.T) {
 		must(t, errors.Join(os.Mkdir(left, 0o700), os.WriteFile(left+"/key", nil, 0o600), os.Symlink(".tls.0123abcd", left+linkSuffix)))
 		n.Cluster.Nodes()[0].Stop()
 		n.Start(t, "render", template, link+"/")
-		simtime.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		expectOnly(t, link, map[string]string{"a": "good"})
 	})
 }

@@ -5,11 +5,11 @@ import (
 	"os"
 	"os/exec"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/internal/timing"
 )
 
@@ -62,7 +62,7 @@ func TestSessionIsGuarded(t *testing.T) {
 		}
 		defer s.Close()
 		opened := st.Count().Txns
-		simtime.Sleep(10*timing.Guarded(s.TTL()).Interval + time.Millisecond)
+		synctest.Sleep(10*timing.Guarded(s.TTL()).Interval + time.Millisecond)
 		if n := st.Count().Txns - opened; n != 10 {
 			t.Errorf("%d heartbeats in 10 intervals", n)
 		}
