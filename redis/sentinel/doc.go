@@ -42,7 +42,7 @@
 //
 // # Tested clients
 //
-// go-redis 9.23, redis-cli 7.0, ioredis 5.9 and node-redis 5.9 are tested with real
+// go-redis 9.24, redis-cli 7.0, ioredis 6.2 and node-redis 6.4 are tested with real
 // servers. With ioredis, leave failoverDetector off, which is the
 // default. Otherwise the client stops for good if a +switch-master arrives while it
 // is searching for the master. The same happens with Redis Sentinel.
