@@ -21,7 +21,7 @@ func leftovers() string {
 	buf := make([]byte, 1<<20)
 	buf = buf[:runtime.Stack(buf, true)]
 	var left []string
-	for _, g := range strings.Split(string(buf), "\n\n") {
+	for g := range strings.SplitSeq(string(buf), "\n\n") {
 		for _, owner := range []string{"pipe.(*Pipe).", "route.(*Router).", "client.(*watchSet)."} {
 			if strings.Contains(g, owner) {
 				left = append(left, g)

@@ -34,8 +34,7 @@ func Example() {
 func ExampleClient_Set() {
 	save := func(ctx context.Context, c *client.Client, read client.File, edited []byte) error {
 		_, err := c.Set(ctx, read.Path, edited, client.IfRev(read.Rev))
-		var changed *client.RevMismatchError
-		if errors.As(err, &changed) {
+		if changed, ok := errors.AsType[*client.RevMismatchError](err); ok {
 			return fmt.Errorf("it has changed, at rev %d", changed.Rev)
 		}
 		return err
@@ -66,8 +65,7 @@ func ExampleClient_Txn() {
 			If: []client.Cond{client.Unchanged("/lock/printer", token)},
 			Do: []client.Op{client.SetOp("/printer/job", []byte("42")), client.DelOp("/printer/idle")},
 		})
-		var lost *client.RevMismatchError
-		if errors.As(err, &lost) {
+		if lost, ok := errors.AsType[*client.RevMismatchError](err); ok {
 			return fmt.Errorf("the lock was taken over at rev %d", lost.Rev)
 		}
 		return err

@@ -22,7 +22,7 @@ func newIDs(n uint32) (*ids, *atomic.Int64) {
 
 func acquire(t *testing.T, d *ids) *call {
 	t.Helper()
-	k := &call{Call: pipe.Call{Verb: pipe.VerbSet, Deadline: time.Now().Add(time.Minute)}}
+	k := &call{Verb: pipe.VerbSet, Deadline: time.Now().Add(time.Minute)}
 	if err := d.acquire(t.Context(), k); err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func TestRegisterOnceForAll(t *testing.T) {
 		results := make(chan error, 10)
 		for range 10 {
 			go func() {
-				results <- d.acquire(t.Context(), &call{Call: pipe.Call{Verb: pipe.VerbSet, Deadline: time.Now().Add(time.Minute)}})
+				results <- d.acquire(t.Context(), &call{Verb: pipe.VerbSet, Deadline: time.Now().Add(time.Minute)})
 			}()
 		}
 		synctest.Wait()

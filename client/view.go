@@ -321,7 +321,7 @@ func (v *view) deliverDelta(rev int64) {
 	v.changed = nil
 	for path, have := range v.known {
 		if have.round != v.round {
-			list = append(list, Event{File: File{Path: path, Rev: rev}, Del: true})
+			list = append(list, Event{Path: path, Rev: rev, Del: true})
 		}
 	}
 	slices.SortFunc(list, func(a, b Event) int {

@@ -196,7 +196,7 @@ func TestViewScripts(t *testing.T) {
 func runScript(t *testing.T, cfg WatchConfig, script string) {
 	v := newView(cfg)
 	first := false
-	for _, line := range strings.Split(strings.TrimSpace(script), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSpace(script), "\n") {
 		line = strings.TrimSpace(line)
 		words, want, _ := strings.Cut(line, "->")
 		want = strings.TrimSpace(want)
@@ -243,7 +243,7 @@ func TestResynced(t *testing.T) {
 			cfg.From = 3
 		}
 		v := newView(cfg)
-		for _, m := range strings.Split(test.messages, ", ") {
+		for m := range strings.SplitSeq(test.messages, ", ") {
 			if m == "lost" {
 				v.abort(viewChanges)
 			} else if err := v.handle(scripted(t, m), false); err != nil {

@@ -68,7 +68,7 @@ func (k *checker) complete(log []*doozerpb.Event, rev int64) error {
 // TestCheckerCatches verifies that the checker detects each kind of error.
 func TestCheckerCatches(t *testing.T) {
 	at := func(path string, rev int64, more bool) Event {
-		return Event{File: File{Path: path, Rev: rev}, More: more}
+		return Event{Path: path, Rev: rev, More: more}
 	}
 	log := []*doozerpb.Event{{Path: "/a", Rev: 1}, {Path: "/b", Rev: 1}, {Path: "/a", Rev: 2}}
 	good := []Event{at("/a", 1, true), at("/b", 1, false), at("/a", 2, false)}

@@ -259,7 +259,7 @@ func checkNoGoroutines(t *testing.T) {
 	t.Helper()
 	buf := make([]byte, 1<<20)
 	buf = buf[:runtime.Stack(buf, true)]
-	for _, g := range strings.Split(string(buf), "\n\n") {
+	for g := range strings.SplitSeq(string(buf), "\n\n") {
 		for _, f := range []string{
 			"consensus.(*Node).loop",
 			"consensus.(*Node).writer",

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"testing"
@@ -200,9 +201,7 @@ func TestAwaitTwin(t *testing.T) {
 	for tag := uint64(1); tag < 1500; tag++ {
 		p := paths[rng.IntN(len(paths))]
 		next := map[string]int64{}
-		for k, v := range present() {
-			next[k] = v
-		}
+		maps.Copy(next, present())
 		if _, ok := next[p]; ok && rng.IntN(3) > 0 {
 			n.del(t, p)
 			delete(next, p)

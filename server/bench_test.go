@@ -217,8 +217,7 @@ func BenchmarkFanOut(b *testing.B) {
 	const watchers = 1000
 	var done sync.WaitGroup
 	end := int64(b.N)
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
+	ctx := b.Context()
 	conns := make([]doozerpb.DoozerClient, 10)
 	for i := range conns {
 		conns[i] = doozerpb.NewDoozerClient(n.dial())

@@ -42,12 +42,12 @@ func TestGlobMatch(t *testing.T) {
 		{"/日*語", "/日語 /日本語", "/日本"},
 	} {
 		g := mustGlob(t, row.pattern)
-		for _, path := range strings.Fields(row.yes) {
+		for path := range strings.FieldsSeq(row.yes) {
 			if !g.Match(path) {
 				t.Errorf("%s does not match %s", row.pattern, path)
 			}
 		}
-		for _, path := range strings.Fields(row.no) {
+		for path := range strings.FieldsSeq(row.no) {
 			if g.Match(path) {
 				t.Errorf("%s matches %s", row.pattern, path)
 			}
@@ -307,12 +307,12 @@ func TestCovers(t *testing.T) {
 		{"/x" + strings.Repeat("*y", 70), "/x" + strings.Repeat("*y", 70) + " /x" + strings.Repeat("y", 71), "/x" + strings.Repeat("*y", 69)},
 	} {
 		g := mustGlob(t, row.pattern)
-		for _, p := range strings.Fields(row.yes) {
+		for p := range strings.FieldsSeq(row.yes) {
 			if !g.Covers(mustGlob(t, p)) {
 				t.Errorf("%s does not cover %s", row.pattern, p)
 			}
 		}
-		for _, p := range strings.Fields(row.no) {
+		for p := range strings.FieldsSeq(row.no) {
 			if g.Covers(mustGlob(t, p)) {
 				t.Errorf("%s covers %s", row.pattern, p)
 			}

@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -237,9 +238,7 @@ func TestRestoreRefuses(t *testing.T) {
 			v := []byte(d[k])
 			v[i] ^= 0x11
 			bad := records{}
-			for k, v := range d {
-				bad[k] = v
-			}
+			maps.Copy(bad, d)
 			bad[k] = string(v)
 			if _, err := bad.restored(t, Restore{}); !errors.Is(err, ErrDamaged) {
 				t.Errorf("%q with byte %d changed: %v", k, i, err)

@@ -89,12 +89,10 @@ func (p *player) err(err error) string {
 		is = []string{"Deadline"} // omit the others: only some timeouts also match ErrUnreachable
 	}
 	text := strings.Join(is, "+")
-	var op *client.OpError
-	if errors.As(err, &op) {
+	if op, ok := errors.AsType[*client.OpError](err); ok {
 		text += fmt.Sprintf(" of %s %.40q", op.Op, op.Path)
 	}
-	var mismatch *client.RevMismatchError
-	if errors.As(err, &mismatch) {
+	if mismatch, ok := errors.AsType[*client.RevMismatchError](err); ok {
 		text += fmt.Sprintf(" [%d] %s at %s", mismatch.Index, mismatch.Path, p.rev(mismatch.Rev))
 		if mismatch.Present != nil {
 			text += " " + p.file(*mismatch.Present)

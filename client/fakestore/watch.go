@@ -275,7 +275,7 @@ func (w *watch) resync() error {
 	}
 	for path := range w.known {
 		if !there[path] {
-			w.queue = append(w.queue, client.Event{File: client.File{Path: path, Rev: w.c.s.tree.Rev()}, Del: true})
+			w.queue = append(w.queue, client.Event{Path: path, Rev: w.c.s.tree.Rev(), Del: true})
 		}
 	}
 	if w.begun || w.known == nil { // a first snapshot stays in order of the paths

@@ -338,8 +338,8 @@ func (f *File) balance(staged bool) error {
 	}
 	// Take surplus slots from the end, so that ranges stay long.
 	var free []int
-	for i := len(after) - 1; i >= 0; i-- {
-		if owner := after[i]; have[owner] > want[owner] {
+	for i, owner := range slices.Backward(after) {
+		if have[owner] > want[owner] {
 			have[owner]--
 			free = append(free, i)
 		}

@@ -321,7 +321,7 @@ const (
 
 func shrinkFiles(s scene) {
 	rev := s.Write(s.T, "/d/a", "small")
-	for _, name := range strings.Fields("a b c d e f g") {
+	for name := range strings.FieldsSeq("a b c d e f g") {
 		s.Write(s.T, "/d/"+name, large)
 	}
 	s.Write(s.T, "/small", "")

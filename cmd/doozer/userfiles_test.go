@@ -30,7 +30,7 @@ type userFiles map[string]string
 // the names of the recipe's own files.
 func newUserFiles(r *rand.Rand) userFiles {
 	files := userFiles{}
-	for _, path := range strings.Fields(`
+	for path := range strings.FieldsSeq(`
 		/session/timeout /redis/host /queue/url /once/banner /sequence/format
 		/lock/door/conf /lock/door/val /lock/door/e/key-1 /lock/used/val /service/api/port
 		/queue/jobs/delayed/max /queue/jobs/reserved/a-b-c /redis/cache/master /redis/cache/node/a`) {

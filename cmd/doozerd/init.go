@@ -190,7 +190,7 @@ func readMembers(args []string) ([]keys.Member, []string, error) {
 	var members []keys.Member
 	var cluster []string
 	on := map[string]int{}
-	for _, arg := range strings.Split(strings.Join(args, ","), ",") { // as in --cluster
+	for arg := range strings.SplitSeq(strings.Join(args, ","), ",") { // as in --cluster
 		name, host, ok := strings.Cut(arg, "=")
 		if !ok || host == "" {
 			return nil, nil, fmt.Errorf("%q is not NAME=HOST[:PORT], such as a=h1", arg)

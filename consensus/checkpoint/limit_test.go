@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -123,12 +124,8 @@ func TestWritesFailFromEveryPageOn(t *testing.T) {
 		}
 		index := uint64(11)
 		now := contents{}
-		for k, v := range numbered(200, "old") {
-			now[k] = v
-		}
-		for k, v := range want {
-			now[k] = v
-		}
+		maps.Copy(now, numbered(200, "old"))
+		maps.Copy(now, want)
 		if commitErr != nil {
 			failures["commit"]++
 			index = 10

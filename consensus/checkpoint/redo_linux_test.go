@@ -334,11 +334,10 @@ func TestLargeCommitWhoseDiskFails(t *testing.T) {
 			if err := db.Close(); err != nil {
 				t.Error(err)
 			}
-			var corrupt *CorruptError
 			got, err := Open(path, lowLimits)
 			switch {
 			case c.index == 0:
-				if !errors.As(err, &corrupt) {
+				if _, ok := errors.AsType[*CorruptError](err); !ok {
 					t.Errorf("opened: %v", err)
 				}
 			case err != nil:

@@ -21,7 +21,7 @@ func view(text string, size int) View {
 	v := View{Self: 1, Size: size, Shown: true, SinceSwap: time.Hour, Timing: timing}
 	id := uint64(0)
 	for i, part := range strings.Split(text, "|") {
-		for _, word := range strings.Fields(part) {
+		for word := range strings.FieldsSeq(part) {
 			id++
 			n := Node{ID: id, Since: time.Hour}
 			word, wish, _ := strings.Cut(word, "~")

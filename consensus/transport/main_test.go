@@ -251,12 +251,10 @@ func start(t testing.TB, c Config) *Transport {
 	return tr
 }
 
-func ptr[T any](v T) *T { return &v }
-
 func message(typ raftpb.MessageType, from, to, index uint64, data int) *raftpb.Message {
 	m := &raftpb.Message{Type: &typ, From: &from, To: &to, Index: &index}
 	if data > 0 {
-		m.Entries = []*raftpb.Entry{{Index: ptr(index + 1), Term: ptr(uint64(1)), Data: make([]byte, data)}}
+		m.Entries = []*raftpb.Entry{{Index: new(index + 1), Term: new(uint64(1)), Data: make([]byte, data)}}
 	}
 	return m
 }

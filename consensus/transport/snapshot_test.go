@@ -23,8 +23,8 @@ import (
 
 func snapMessage() *raftpb.Message {
 	m := message(raftpb.MsgSnap, 1, 2, 0, 0)
-	m.Term = ptr(uint64(7))
-	m.Snapshot = &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: ptr(uint64(1)), Term: ptr(uint64(1))}}
+	m.Term = new(uint64(7))
+	m.Snapshot = &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: new(uint64(1)), Term: new(uint64(1))}}
 	return m
 }
 
@@ -213,7 +213,7 @@ func TestSnapshotDamaged(t *testing.T) {
 			return err
 		}
 		m := message(raftpb.MsgSnap, 2, 1, 0, 0)
-		m.Snapshot = &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: ptr(uint64(1))}}
+		m.Snapshot = &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: new(uint64(1))}}
 		raw := encode(t, m)
 		chunk := func(data string) *peerpb.SnapshotChunk {
 			return &peerpb.SnapshotChunk{Data: []byte(data), Crc: crc32.Checksum([]byte(data), castagnoli)}

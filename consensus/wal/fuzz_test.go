@@ -51,8 +51,7 @@ func checkReopen(t *testing.T, fs *faultfs.MemFS) {
 	first, _ := l.FirstIndex()
 	last, _ := l.LastIndex()
 	if _, err := l.Entries(first, last+1, ^uint64(0)); err != nil {
-		var damage *wal.CorruptError
-		if !errors.As(err, &damage) { // an entry's own checksum may be wrong
+		if _, ok := errors.AsType[*wal.CorruptError](err); !ok { // an entry's own checksum may be wrong
 			t.Fatal(err)
 		}
 		return

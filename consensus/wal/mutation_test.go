@@ -173,8 +173,7 @@ func (im *image) try(t *testing.T, c *mutations, what, file string, b []byte) {
 	l, err := wal.Open(o)
 	if err != nil {
 		c.refused++
-		var damage *wal.CorruptError
-		if !errors.As(err, &damage) {
+		if damage, ok := errors.AsType[*wal.CorruptError](err); !ok {
 			fail("refused as %v", err)
 		} else if why := im.checkError(damage, file, b); why != "" {
 			fail("bad error (%s): %v", why, damage)

@@ -137,7 +137,7 @@ func TestCacheKeepsTheNewestWithinItsBytes(t *testing.T) {
 	holds := func(what string, lo, hi uint64) {
 		t.Helper()
 		var sum int64
-		for i := uint64(0); i < 20; i++ {
+		for i := range uint64(20) {
 			got := c.get(i)
 			if in := i >= lo && i < hi; in != (got != nil) || in && got.GetIndex() != i {
 				t.Errorf("%s: entry %d: %v", what, i, got)

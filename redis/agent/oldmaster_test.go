@@ -113,7 +113,7 @@ func TestAbandoned(t *testing.T) {
 	} {
 		v := failover.View{
 			Register: failover.Register{State: failover.Running, Addr: "b:1"}, MasterAlive: true,
-			Nodes: []failover.NodeView{{Node: failover.Node{Name: "a", Addr: "a:1"}}},
+			Nodes: []failover.NodeView{{Name: "a", Addr: "a:1"}},
 		}
 		change(&v)
 		if got := abandoned(&v, "a"); got != (name == "") {

@@ -81,7 +81,7 @@ func TestStoreProbe(t *testing.T) {
 }
 
 func TestOnlyReplicasOfTheGroupCount(t *testing.T) {
-	v := &failover.View{Nodes: []failover.NodeView{{Node: failover.Node{Name: "b", Addr: "b:1"}}}}
+	v := &failover.View{Nodes: []failover.NodeView{{Name: "b", Addr: "b:1"}}}
 	all := []string{"b:1", "outsider:2"}
 	for recent, want := range map[string]bool{"b:1": true, "outsider:2": false} {
 		if got := (replicas{addrs: all, recent: []string{recent}}).anyRecentOf(v); got != want {

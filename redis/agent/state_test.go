@@ -95,7 +95,7 @@ func TestUnloadableCopy(t *testing.T) {
 	defer lis.Close()
 	go sendNewerCopies(lis) // ends with lis
 	v := &failover.View{Conf: failover.DefaultConf(), Register: failover.Register{State: failover.Running, Node: "m"}}
-	v.Nodes = []failover.NodeView{{Node: failover.Node{Name: "m", Addr: lis.Addr().String(), Redis: "Redis 99.0.0"}}}
+	v.Nodes = []failover.NodeView{{Name: "m", Addr: lis.Addr().String(), Redis: "Redis 99.0.0"}}
 	slow(&v.Conf)
 	dir := t.TempDir()
 	open := func() *state {

@@ -38,7 +38,7 @@ func TestOffsetsDue(t *testing.T) {
 		}
 		v := &failover.View{
 			Register: failover.Register{State: tt.state, Node: "m"},
-			Nodes:    []failover.NodeView{{Node: failover.Node{Name: "m"}, Stat: failover.Stat{Rev: 5}}},
+			Nodes:    []failover.NodeView{{Name: "m", Stat: failover.Stat{Rev: 5}}},
 		}
 		if got := o.due(v, &tt.s, &failover.Stat{At: last}); got != tt.want {
 			t.Errorf("%s: %v", tt.name, got)

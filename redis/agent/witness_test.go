@@ -141,7 +141,7 @@ func TestFailingLookups(t *testing.T) {
 		}
 		v := failover.View{Register: failover.Register{State: failover.Running, Node: "a", Addr: name, RunID: tt.runID}}
 		for _, n := range []string{"a", "b", "c"} {
-			v.Nodes = append(v.Nodes, failover.NodeView{Node: failover.Node{Name: n, Addr: n + ":6379"}})
+			v.Nodes = append(v.Nodes, failover.NodeView{Name: n, Addr: n + ":6379"})
 		}
 		if s := w.check(t.Context(), &v); s.missed != tt.wantMissing {
 			t.Errorf("%s: the witness saw %+v", tt.name, s)

@@ -98,7 +98,7 @@ func TestBackToSentinel(t *testing.T) {
 		}
 	}
 	var command []any
-	for _, word := range strings.Fields(string(restore[1])) {
+	for word := range strings.FieldsSeq(string(restore[1])) {
 		command = append(command, word)
 	}
 	for _, s := range servers {

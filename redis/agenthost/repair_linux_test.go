@@ -163,7 +163,7 @@ func TestManualRemovesHoles(t *testing.T) {
 func TestRepairKeepsFiveEnds(t *testing.T) {
 	t.Parallel()
 	dir := appendOnlyDir(t, "*")
-	for _, name := range strings.Fields("cut-1 torn-3 torn-4 torn-5 torn-6 torn-7") { // from a clock that was ahead
+	for name := range strings.FieldsSeq("cut-1 torn-3 torn-4 torn-5 torn-6 torn-7") { // from a clock that was ahead
 		writeText(t, dir+"/"+name, name)
 	}
 	repair(dir)

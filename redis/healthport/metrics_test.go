@@ -50,7 +50,7 @@ func TestVerdictMetrics(t *testing.T) {
 	isSet := regexp.MustCompile(`(?m)^doozer_redis_(can_fail_over|has_master|\w+_warning)\{.*\} 1$`)
 	const healthy = "can_fail_over has_master"
 	const warned = "can_fail_over group_warning has_master"
-	waiting := []failover.NodeView{{Node: failover.Node{Name: "n3"}, Stat: failover.Stat{Note: "no fence"}}}
+	waiting := []failover.NodeView{{Name: "n3", Stat: failover.Stat{Note: "no fence"}}}
 	for _, tt := range []struct {
 		name   string
 		change func(*failover.View)

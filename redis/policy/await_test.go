@@ -53,7 +53,7 @@ func TestBidTime(t *testing.T) {
 		v := &View{Epoch: 7, Conf: conf, HasConf: true, Register: Register{State: Electing, Prev: "a", ReplID: "r"}}
 		v.Bids = []Bid{{Node: "c", ReplID: "r", Offset: 100, Second: -1, Priority: 100, Live: true, Keys: 3}}
 		for _, name := range []string{"a", "b", "c"} {
-			n := NodeView{Node: Node{Name: name, Priority: 100}, Stat: Stat{Role: RoleReplica, Link: "up"}, Alive: name != "a"}
+			n := NodeView{Name: name, Priority: 100, Stat: Stat{Role: RoleReplica, Link: "up"}, Alive: name != "a"}
 			v.Nodes = append(v.Nodes, n)
 		}
 		tt.change(v, &v.Nodes[1], &v.Bids[0])
@@ -72,7 +72,7 @@ func TestFirstElectionAdvisesLate(t *testing.T) {
 	v := &View{Epoch: 7, Conf: NewConf(2), HasConf: true, Register: Register{State: Electing}}
 	v.Bids = []Bid{{Node: "a", ReplID: "r", Second: -1, Priority: 100}}
 	for _, name := range []string{"a", "b"} {
-		v.Nodes = append(v.Nodes, NodeView{Node: Node{Name: name, Priority: 100}, Stat: Stat{Role: RoleDown}, Alive: true})
+		v.Nodes = append(v.Nodes, NodeView{Name: name, Priority: 100, Stat: Stat{Role: RoleDown}, Alive: true})
 	}
 	for since, want := range map[time.Duration]bool{time.Second: false, v.Conf.TTL(): true} {
 		if why := Elect(v, since, since).Why; strings.Contains(why, "--accept-loss") != want {

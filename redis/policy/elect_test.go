@@ -125,7 +125,7 @@ func TestElect(t *testing.T) {
 			}
 			v.Conf.Nodes = 3
 			for _, name := range []string{"a", "b", "c"} {
-				v.Nodes = append(v.Nodes, NodeView{Node: Node{Name: name, Session: "s" + name, Priority: 100}, Alive: name != "a"})
+				v.Nodes = append(v.Nodes, NodeView{Name: name, Session: "s" + name, Priority: 100, Alive: name != "a"})
 			}
 			tt.change(v, &v.Bids[0], &v.Bids[1])
 			got := ""
@@ -263,7 +263,7 @@ func checkChoice(t *testing.T, r Register, bids []Bid, want string) {
 	t.Helper()
 	v := &View{Epoch: 7, Conf: NewConf(len(bids)), HasConf: true, Register: r, Bids: bids}
 	for _, b := range bids {
-		v.Nodes = append(v.Nodes, NodeView{Node: Node{Name: b.Node, Session: "s" + b.Node, Priority: b.Priority}, Alive: true})
+		v.Nodes = append(v.Nodes, NodeView{Name: b.Node, Session: "s" + b.Node, Priority: b.Priority, Alive: true})
 	}
 	c := Elect(v, time.Hour, time.Hour)
 	if c.Winner != nil && c.Winner.Node != want || c.Winner == nil && (len(want) == 1 || !strings.Contains(c.Why, want)) {

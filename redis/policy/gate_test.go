@@ -10,7 +10,7 @@ import (
 func TestGateSize(t *testing.T) {
 	v := View{Conf: DefaultConf(), Register: Register{Node: "a"}}
 	for _, name := range []string{"a", "b", "c"} {
-		v.Nodes = append(v.Nodes, NodeView{Node: Node{Name: name, Addr: name + ":1"}})
+		v.Nodes = append(v.Nodes, NodeView{Name: name, Addr: name + ":1"})
 	}
 	for _, tt := range []struct {
 		name, replicas, outside string

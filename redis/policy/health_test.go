@@ -56,7 +56,7 @@ func masterWith(stat Stat) Situation {
 	s.View = View{Epoch: 7, Conf: NewConf(3), MasterAlive: true, Fresh: true}
 	s.View.Register = Register{State: Running, Node: "a", Session: "sa", ReplID: "r"}
 	for _, name := range []string{"a", "b", "c"} {
-		n := NodeView{Node: Node{Name: name, Session: "s" + name, Priority: 100}, Alive: true}
+		n := NodeView{Name: name, Session: "s" + name, Priority: 100, Alive: true}
 		n.Stat = Stat{Role: RoleReplica, Whole: true, ReplID: "r", Offset: 70, Epoch: 7, MissedMaster: stat.MissedMaster, NoMaster: stat.NoMaster}
 		s.View.Nodes = append(s.View.Nodes, n)
 	}

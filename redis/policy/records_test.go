@@ -13,7 +13,7 @@ import (
 func afterPowerCut() (v *View, a, b *Bid) {
 	v = &View{Group: "g", Conf: DefaultConf(), Register: Register{State: Electing, Prev: "a", ReplID: "x", StartOffset: 50}}
 	for _, name := range []string{"a", "b"} {
-		v.Nodes = append(v.Nodes, NodeView{Node: Node{Name: name}, Alive: true})
+		v.Nodes = append(v.Nodes, NodeView{Name: name, Alive: true})
 		v.Bids = append(v.Bids, Bid{
 			Node: name, ReplID: "new " + name, Priority: 100, Keys: 10,
 			Source: SourceWholeFile, HeldID: "x", HeldOffset: 110, HeldRole: RoleReplica,

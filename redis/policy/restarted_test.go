@@ -168,7 +168,7 @@ func TestElectRestarted(t *testing.T) {
 				Bids:     []Bid{bid("b", 100), bid("c", 90)},
 			}
 			for _, name := range []string{"a", "b", "c"} {
-				v.Nodes = append(v.Nodes, NodeView{Node: Node{Name: name, Session: "s" + name, Priority: 100, RunID: "old"}, Alive: name != "a"})
+				v.Nodes = append(v.Nodes, NodeView{Name: name, Session: "s" + name, Priority: 100, RunID: "old", Alive: name != "a"})
 			}
 			tt.change(v, &v.Bids[0], &v.Bids[1])
 			if c := Elect(v, time.Second, time.Hour); c.Winner != nil && v.Cmd == nil && v.Conf.RestartWaitMs > 0 {

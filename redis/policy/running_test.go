@@ -12,7 +12,7 @@ import (
 // can't take over.
 func TestRefusedSwitch(t *testing.T) {
 	node := func(name string, change func(n *NodeView)) NodeView {
-		n := NodeView{Node: Node{Name: name, Priority: 100}, Stat: Stat{Role: RoleReplica, Link: "up"}, Alive: true}
+		n := NodeView{Name: name, Priority: 100, Stat: Stat{Role: RoleReplica, Link: "up"}, Alive: true}
 		if change != nil {
 			change(&n)
 		}
@@ -74,7 +74,7 @@ func TestSwitchToLeastLag(t *testing.T) {
 	s := Situation{Name: "a"}
 	for name, missing := range map[string]int64{"b": 9000, "c": 10, "d": 500} {
 		stat := Stat{Role: RoleReplica, Link: "up", Offset: 1, MasterOffset: 1 + missing}
-		s.View.Nodes = append(s.View.Nodes, NodeView{Node: Node{Name: name, Priority: int(missing)}, Stat: stat, Alive: true})
+		s.View.Nodes = append(s.View.Nodes, NodeView{Name: name, Priority: int(missing), Stat: stat, Alive: true})
 	}
 	if best, why := s.successor(""); best == nil || best.Name != "c" {
 		t.Errorf("%+v, %s; want c", best, why)
@@ -190,7 +190,7 @@ func TestHungMaster(t *testing.T) {
 		s.View = View{Epoch: 7, Conf: DefaultConf(), HasConf: true, MasterAlive: true, Fresh: true,
 			Register: Register{State: Running, Node: "a", Addr: "h:1", Session: "sa", RunID: "ra", ReplID: "r", StartOffset: 50}}
 		for _, name := range []string{"a", "b", "c"} {
-			n := NodeView{Node: Node{Name: name, Session: "s" + name, Priority: 100, RunID: "x"}, Stat: whole, Alive: true}
+			n := NodeView{Name: name, Session: "s" + name, Priority: 100, RunID: "x", Stat: whole, Alive: true}
 			s.View.Nodes = append(s.View.Nodes, n)
 		}
 		change(&s)

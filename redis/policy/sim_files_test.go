@@ -192,7 +192,7 @@ func (w *world) beginCopy(r *simRedis) {
 // boot starts the process, fenced and with the data from its disk.
 func (w *world) boot(r *simRedis) {
 	*r = simRedis{
-		simFile: simFile{aof: w.logs, compacted: r.compacted, rewrites: r.rewrites, excess: r.halfCommand},
+		aof: w.logs, compacted: r.compacted, rewrites: r.rewrites, excess: r.halfCommand,
 		simPast: r.simPast,
 		fault:   r.fault,
 		hangsAt: r.hangsAt,

@@ -16,7 +16,7 @@ func withUnsound(names string) Situation {
 	s.View = View{Epoch: 7, Conf: NewConf(3), HasConf: true, MasterAlive: true, Fresh: true,
 		Register: Register{State: Running, Node: "a", Session: "sa", RunID: "ra", ReplID: "r"}}
 	for _, name := range []string{"a", "b", "c"} {
-		n := NodeView{Node: Node{Name: name, Session: "s" + name, Priority: 100}, Alive: true}
+		n := NodeView{Name: name, Session: "s" + name, Priority: 100, Alive: true}
 		n.Stat = Stat{Role: RoleReplica, Link: "up", Whole: true, ReplID: "r"}
 		if strings.Contains(names, name) {
 			n.Stat.Unsound = "dropped"

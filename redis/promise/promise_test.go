@@ -45,7 +45,7 @@ func TestElectors(t *testing.T) {
 		}
 		v := failover.View{
 			Epoch: 5, Cmd: tt.cmd, Register: failover.Register{State: state, Node: "m"}, Conf: failover.DefaultConf(),
-			Nodes: []failover.NodeView{{Node: failover.Node{Name: "b"}}, {Node: failover.Node{Name: "m", Electors: tt.electors, Instance: tt.instance}}},
+			Nodes: []failover.NodeView{{Name: "b"}, {Name: "m", Electors: tt.electors, Instance: tt.instance}},
 		}
 		p := &Peer{cfg: Config{Name: tt.name, Instance: "i"}}
 		p.resume(&v)

@@ -233,7 +233,7 @@ func (s *Server) Try(args ...any) (string, error) {
 // Info returns a field of INFO, or "" if it is missing.
 func (s *Server) Info(field string) string {
 	s.t.Helper()
-	for _, line := range strings.Split(s.Do("INFO"), "\r\n") {
+	for line := range strings.SplitSeq(s.Do("INFO"), "\r\n") {
 		if v, ok := strings.CutPrefix(line, field+":"); ok {
 			return v
 		}

@@ -120,7 +120,7 @@ func (w *wire) ends() string {
 // becomes a bulk string.
 func raw(words string) string {
 	var b strings.Builder
-	for _, w := range strings.Fields(words) {
+	for w := range strings.FieldsSeq(words) {
 		w = strings.ReplaceAll(w, "~", " ")
 		if bulk, ok := strings.CutPrefix(w, `"`); ok {
 			bulk = strings.TrimSuffix(bulk, `"`)

@@ -108,7 +108,7 @@ func TestPermit(t *testing.T) {
 		{"write /app/x", "ops node plain", func(p Permit) *store.Error { return p.Write("/app/x") }},
 		{"change rules", "ops node", func(p Permit) *store.Error { return check(p, "/ctl/access/new") }},
 	} {
-		for _, who := range strings.Fields(all) {
+		for who := range strings.FieldsSeq(all) {
 			want := strings.Contains(" "+row.may+" ", " "+who+" ")
 			if err := row.ask(tab.Permit(callers[who])); (err == nil) != want {
 				t.Errorf("%s may %s: %v", who, row.what, err)
@@ -225,10 +225,10 @@ func TestCheck(t *testing.T) {
 		{"b", "", "/ctl/cluster/limits /ctl/node/1/addr", "not both"},
 	} {
 		c := store.Command{Kind: store.Write}
-		for _, path := range strings.Fields(row.conds) {
+		for path := range strings.FieldsSeq(row.conds) {
 			c.Conds = append(c.Conds, store.Condition{Path: path, Kind: store.Missing})
 		}
-		for _, path := range strings.Fields(row.ops) {
+		for path := range strings.FieldsSeq(row.ops) {
 			op := store.Op{Path: path}
 			if path == store.MaxClientsFile {
 				op.Value = []byte("20000")
@@ -262,7 +262,7 @@ func TestCheck(t *testing.T) {
 		{"/ctl/access/new", "belongs to doozer itself"},
 	} {
 		c := store.Command{Kind: store.Write}
-		for _, path := range strings.Fields(row.ops) {
+		for path := range strings.FieldsSeq(row.ops) {
 			c.Ops = append(c.Ops, store.Op{Path: path})
 		}
 		tab.Permit(Anybody("h:1")).Sign(&c)

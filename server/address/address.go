@@ -26,7 +26,7 @@ func ParseCluster(s string) ([]Member, error) { return ParseMembers("--cluster",
 // ParseMembers is like ParseCluster. Its errors call the list source.
 func ParseMembers(source, s string) ([]Member, error) {
 	var out []Member
-	for _, part := range strings.Split(s, ",") {
+	for part := range strings.SplitSeq(s, ",") {
 		name, addr, ok := strings.Cut(strings.TrimSpace(part), "=")
 		if !ok {
 			return nil, fmt.Errorf("%s: %q is not NAME=HOST:PORT", source, part)

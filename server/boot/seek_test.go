@@ -41,7 +41,7 @@ func TestAllMove(t *testing.T) {
 				}
 				if row.keys {
 					var members []keys.Member
-					for _, part := range strings.Split(c.spec, ",") {
+					for part := range strings.SplitSeq(c.spec, ",") {
 						name, addr, _ := strings.Cut(part, "=")
 						members = append(members, keys.Member{Name: name, Host: address.Host(addr), Client: addr, Peer: addr})
 					}

@@ -119,7 +119,7 @@ func TestSwapWishes(t *testing.T) {
 			files = append(files, &Node{ID: uint64(i + 1), Name: name})
 		}
 		refused := ""
-		for _, s := range strings.Fields(c.swaps) {
+		for s := range strings.FieldsSeq(c.swaps) {
 			w := Wishes{files: files, voters: []uint64{1, 2, 3}, writes: map[string]string{}}
 			out, in, _ := strings.Cut(s, "-")
 			var err error

@@ -93,7 +93,7 @@ func TestConditions(t *testing.T) {
 		{twice, "If-Modified-Since: " + noon, 200, none},
 		{once, "If-None-Match: \"5\"\nIf-Modified-Since: " + after, 200, none},
 	} {
-		n := &historyNode{fakeNode: fakeNode{rev: 10}, changes: c.changes}
+		n := &historyNode{rev: 10, changes: c.changes}
 		h := newFake(nil)
 		h.cfg.Node = n
 		send := func(method string) int {

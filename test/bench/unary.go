@@ -23,7 +23,7 @@ type unaryConn struct {
 // dialUnary connects to the leader. Watches use c.
 func (d *doozer) dialUnary(c *client.Client) (conn, error) {
 	cc, err := grpc.NewClient(d.addrs[d.dialed], grpc.WithTransportCredentials(insecure.NewCredentials()))
-	return &unaryConn{doozerConn: doozerConn{Client: c}, cc: cc, api: doozerpb.NewDoozerClient(cc)}, err
+	return &unaryConn{Client: c, cc: cc, api: doozerpb.NewDoozerClient(cc)}, err
 }
 
 func (c *unaryConn) set(ctx context.Context, key string, value []byte) error {

@@ -29,7 +29,7 @@ func newNamespace(t *testing.T, machines ...int) namespace {
 	t.Parallel()
 	home := t.TempDir()
 	n := namespace{
-		shell:    shell{T: t, dir: home + "/kubernetes", env: []string{"HOME=" + home, "KUBECONFIG=" + home + "/config"}},
+		T: t, dir: home + "/kubernetes", env: []string{"HOME=" + home, "KUBECONFIG=" + home + "/config"},
 		name:     t.Name()[strings.LastIndex(t.Name(), "/")+1:],
 		writer:   "writer",
 		machines: machines,

@@ -112,7 +112,7 @@ func (n namespace) observe(f func(namespace)) (trouble []event) {
 func (n namespace) missing(writes []event) (lacked []event) {
 	n.retry(func() error {
 		stored := map[string]bool{}
-		for _, name := range strings.Fields(n.run(inPod + "ls /load")) {
+		for name := range strings.FieldsSeq(n.run(inPod + "ls /load")) {
 			stored[path.Join("/load", name)] = true
 		}
 		lacked = slices.DeleteFunc(slices.Clone(writes), func(w event) bool { return stored[w.detail] })

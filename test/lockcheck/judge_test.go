@@ -77,7 +77,7 @@ func newJudge(limit int, c condition) *judge {
 	return &judge{
 		limit:     limit,
 		condition: c,
-		result:    result{broken: map[promise]string{}},
+		broken:    map[promise]string{},
 		owners:    map[string]*program{},
 		holders:   map[*hold]bool{},
 		granted:   map[int64]bool{},

@@ -50,7 +50,7 @@ func TestNearest(t *testing.T) {
 	} {
 		withRig(t, func(r *rig) {
 			r.nodes[0].delay.Store(always(100 * ms))
-			s := &search{r: r.Router, task: task{goal: findNearest, from: r.link(r.nodes[0])}}
+			s := &search{r: r.Router, goal: findNearest, from: r.link(r.nodes[0])}
 			for i, n := range r.nodes {
 				n.delay.Store(always(tt.delays[i]))
 			}

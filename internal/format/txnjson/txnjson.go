@@ -92,8 +92,7 @@ func Parse(input []byte, note func(string)) (*Txn, error) {
 		if errors.Is(err, io.EOF) {
 			return nil, errors.New("the input is empty")
 		}
-		var syntax *json.SyntaxError
-		if errors.As(err, &syntax) {
+		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 			at := input[:min(syntax.Offset, int64(len(input)))]
 			return nil, fmt.Errorf("the input is not JSON: line %d: %w", 1+bytes.Count(at, []byte("\n")), err)
 		}

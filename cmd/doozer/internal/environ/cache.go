@@ -105,7 +105,7 @@ func (c *cache) save() {
 	if c.isSaved || c.isDenied || c.good == nil {
 		return
 	}
-	saved := savedVariables{Header: cachefile.Header{Saved: time.Now()}, Variables: map[string][]byte{}}
+	saved := savedVariables{Saved: time.Now(), Variables: map[string][]byte{}}
 	for name, value := range c.good {
 		saved.Variables[name] = []byte(value)
 	}

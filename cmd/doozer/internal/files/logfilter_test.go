@@ -30,7 +30,7 @@ func (l *endlessLog) read(ctx context.Context, _ string, opts ...client.LogOptio
 				return
 			}
 		}
-		yield(client.Event{File: client.File{Path: "/app/limit"}}, nil)
+		yield(client.Event{Path: "/app/limit"}, nil)
 	}
 }
 
@@ -101,7 +101,7 @@ func TestLogOmitsEndOfOldLease(t *testing.T) {
 	read := func(context.Context, string, ...client.LogOption) changeSeq {
 		return func(yield func(client.Event, error) bool) {
 			for _, path := range []string{"/etcd/a=", "/app/a"} {
-				yield(client.Event{File: client.File{Path: path, Message: "etcd lease 7 has expired"}, Del: true}, nil)
+				yield(client.Event{Path: path, Message: "etcd lease 7 has expired", Del: true}, nil)
 			}
 		}
 	}

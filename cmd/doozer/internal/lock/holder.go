@@ -228,7 +228,7 @@ func (r *holder) execute(ctx context.Context, s *session.Session, t turn) (statu
 
 // job returns the description of the command to run under t.
 func (r *holder) job(t turn) runner.Job {
-	return runner.Job{Command: runner.Command{Path: r.path, Args: r.argv, Env: r.c.LockEnv(r.c.Subject, t.Path(), t.Token())}, Hold: t, TTL: r.ttl}
+	return runner.Job{Path: r.path, Args: r.argv, Env: r.c.LockEnv(r.c.Subject, t.Path(), t.Token()), Hold: t, TTL: r.ttl}
 }
 
 // withoutName returns err without the name of the lock, because error lines already

@@ -203,7 +203,7 @@ func TestRealEntryDeleted(t *testing.T) {
 	for verb, log := range map[string]string{"lock": "lock", "elect": "elect", "run": "run-1"} {
 		clitest.AwaitLog(t, filepath.Join(dir, log), "begin", 1, holders[verb])
 	}
-	for _, entry := range strings.Fields(program.Do(c.URI(), "", "find", "/lock/**/e/*").Stdout.String()) {
+	for entry := range strings.FieldsSeq(program.Do(c.URI(), "", "find", "/lock/**/e/*").Stdout.String()) {
 		if inv := program.Do(c.URI(), "", "del", entry); inv.Status != 0 {
 			t.Fatalf("del: status %d, stderr %q", inv.Status, &inv.Stderr)
 		}

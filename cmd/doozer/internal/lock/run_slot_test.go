@@ -35,8 +35,8 @@ func TestRunBackoff(t *testing.T) {
 
 func TestRunPickSlot(t *testing.T) {
 	slots := func(entries string) (list []slotAt) { // for example "1a 3b"
-		for _, s := range strings.Fields(entries) {
-			list = append(list, slotAt{number: int(s[0] - '0'), rev: 1, slotFile: slotFile{Entry: strings.Trim(s[1:], "-")}})
+		for s := range strings.FieldsSeq(entries) {
+			list = append(list, slotAt{number: int(s[0] - '0'), rev: 1, Entry: strings.Trim(s[1:], "-")})
 		}
 		return list
 	}
@@ -59,7 +59,7 @@ func TestRunPickSlot(t *testing.T) {
 	}
 	for _, tt := range tests {
 		present := map[string]bool{}
-		for _, e := range strings.Fields(tt.present) {
+		for e := range strings.FieldsSeq(tt.present) {
 			present[e] = true
 		}
 		got := pickSlot(slots(tt.slots), present, tt.last)

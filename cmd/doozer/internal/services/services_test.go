@@ -268,7 +268,7 @@ func TestRealExpiredKey(t *testing.T) {
 
 	once := start("once job --every 24h --ttl 3s -- true")
 	lists("log /once/**", "/once/job")
-	for _, path := range strings.Fields(program.Do(admin, "", "find", "/session/*").Stdout.String()) {
+	for path := range strings.FieldsSeq(program.Do(admin, "", "find", "/session/*").Stdout.String()) {
 		program.Do(admin, "", "del", path)
 	}
 	says(once, "once job: waiting for the store: session lost.*\n(.*\n)*.*the session is back\n")
