@@ -31,7 +31,7 @@ jobs:
           cache: false # a release must not depend on what other runs have left
       - uses: actions/setup-node@v6
         with:
-          node-version: 22
+          node-version: 26
           package-manager-cache: false
       - run: make dist
       - uses: actions/upload-artifact@v6

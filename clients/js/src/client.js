@@ -13,7 +13,7 @@ import {
   requiredRev,
 } from './arguments.js'
 import { ConflictError, DoozerError, NotFoundError } from './errors.js'
-import { StoredFile, toBase64, toBytes } from './file.js'
+import { StoredFile, toBytes } from './file.js'
 import { followFiles, followLeader, followService, leaderPath } from './follow.js'
 import { hold, Lock } from './lock.js'
 import { Queues } from './queue.js'
@@ -213,7 +213,7 @@ export class Client {
         ...paths.map((path) => ({ del: checkPath(path) })),
         ...entriesOf(set, 'set').map(([path, value]) => ({
           set: checkPath(path),
-          value_base64: toBase64(toBytes(value)),
+          value_base64: toBytes(value).toBase64(),
         })),
       ]
       const body = jsonBody({ if: conditions, do: changes, message })

@@ -28,7 +28,7 @@ export class StoredFile {
 
   /** @param {FileJSON} json */
   static from({ path, rev, value, value_base64: base64, created, version }) {
-    const bytes = base64 ? Uint8Array.from(atob(base64), (c) => c.charCodeAt(0)) : encoder.encode(value)
+    const bytes = base64 ? Uint8Array.fromBase64(base64) : encoder.encode(value)
     return new StoredFile(path, rev, bytes, { created, version })
   }
 
@@ -73,11 +73,4 @@ export function toBytes(value) {
     throw new TypeError(`can't store ${type}: use a string, bytes, or a value that JSON can represent`)
   }
   return encoder.encode(json)
-}
-
-/** @param {Uint8Array} bytes */
-export function toBase64(bytes) {
-  let binary = ''
-  for (let i = 0; i < bytes.length; i += 8192) binary += String.fromCharCode(...bytes.subarray(i, i + 8192))
-  return btoa(binary)
 }

@@ -31,7 +31,7 @@ export function splitUri(uri) {
 export function defaultUri() {
   if (!nodejs) {
     if (globalThis.location) return globalThis.location.origin
-    throw new TypeError('pass the URL of a node, or use Node.js 20.16 or later')
+    throw new TypeError('pass the URL of a node, or use Node.js 26 or later')
   }
   return nodejs.env.DOOZER_URI || defaultKey(nodejs) || '127.0.0.1'
 }

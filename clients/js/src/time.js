@@ -128,7 +128,7 @@ function dispatchAbort() {
 
 /**
  * Calls a listener when a signal aborts, until the returned function is called. `AbortSignal.any` would do, but it
- * leaks memory in Node.js 20 if a signal lives long.
+ * is slower.
  * @param {Signals} signals
  * @param {(reason: unknown) => void} listener
  */

@@ -1,13 +1,14 @@
 // Prints the public API of the package, for test/release to compare with releases.
 // Each line is one thing that a program may rely on. A compatible change only adds lines.
 
-import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 
 import * as doozer from 'doozer'
 
 const require = createRequire(import.meta.url)
-const ts = require('../../../.ci/js/node_modules/typescript')
+const requireTool = createRequire(new URL('../../../.ci/js/', import.meta.url))
+const ts = requireTool('typescript/ast')
+const { API } = requireTool('typescript/sync')
 
 const textOf = (node) => node?.getText().replace(/\s+/g, ' ') ?? ''
 
@@ -35,14 +36,14 @@ function* describe(owner, node) {
     for (const member of node.members) yield* describe(name, member)
   } else {
     const choices = ts.isUnionTypeNode(node.type) ? node.type.types : [node.type]
-    yield* choices.map((type) => `${name}${textOf(node.questionToken)}: ${textOf(type)}`)
+    yield* choices.map((type) => `${name}${textOf(node.postfixToken)}: ${textOf(type)}`)
   }
 }
 
 function* declarations(module, file) {
-  const text = readFileSync(new URL(file, import.meta.url), 'utf8')
-  const source = ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true)
-  for (const statement of source.statements) yield* describe(module, statement)
+  using compiler = new API()
+  using parsed = compiler.createSourceFileFromFile(`${import.meta.dirname}/${file}`)
+  for (const statement of parsed.sourceFile.statements) yield* describe(module, statement)
 }
 
 const lines = [

@@ -222,7 +222,7 @@ describe('addresses', () => {
       new Client('/etc/app.key')`
     const options = { cwd: import.meta.dirname, stdio: 'pipe' }
     const run = () => execFileSync(process.execPath, ['--input-type=module', '-e', program], options)
-    assert.throws(run, /TypeError: a key or ca needs Node.js 20.16/)
+    assert.throws(run, /TypeError: a key or ca needs Node.js 26/)
   })
 
   it('needs no home directory', () => {
