@@ -124,7 +124,7 @@ func TestParseJSONRefuses(t *testing.T) {
 		{`{"do": [{"set": "/a", "value_base64": null}]}`, "do[0]: /a has no value"},
 		{`{"do": [{"set": null, "value": "x"}]}`, "do[0]"},
 		{`{"if": [{"path": "/a", "rev": null}]}`, "if[0]"},
-		{`{"do": [{"set": "/a", "value": 7}]}`, ".value has to be a string, not a number"}, // do.0.value since Go 1.27
+		{`{"do": [{"set": "/a", "value": 7}]}`, "do.0.value has to be a string, not a number"},
 		{`{"do": [{"del": "/a"}], "if": [{"path": "/a", "missing": true}], "if": []}`, `"if" appears twice in the same object`},
 		{`{"do": [{"set": "/a", "value": "1", "value": "2"}]}`, `"value" appears twice in the same object`},
 		{`{"do": [{"set": "/a", "del": "/a"}]}`, "do[0]"},
