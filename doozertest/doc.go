@@ -23,9 +23,6 @@
 // clock would stop. It reaches the nodes with [Cluster.Client], [Cluster.HTTPClient] or
 // [Cluster.Dial]. It must stop its goroutines before the test ends.
 //
-// If you test with -race on Go 1.26, add -cpu 1. On more processors, the race detector
-// can crash when two timers of a bubble run at once.
-//
 // [Start] uses real time, and TCP on a loopback address. Use it if other processes or
 // servers take part. They find the cluster at [Cluster.URI].
 //

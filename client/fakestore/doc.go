@@ -35,7 +35,4 @@
 // testing/synctest, where an hour passes in an instant. Bubble is a shortcut for
 // such tests. The package starts no goroutines, except one for each late request.
 // All methods are safe for concurrent use.
-//
-// If you test with -race on Go 1.26, add -cpu 1. On more processors, the race detector
-// can crash when two timers of a bubble run at once.
 package fakestore
