@@ -2,8 +2,10 @@ package bulk
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -25,15 +27,14 @@ type entry struct {
 // in any encoding that package usertext supports, with objects that span several
 // lines, or in JSON arrays.
 type entries struct {
-	in      *lineReader
-	dec     *json.Decoder
-	inArray bool    // the next object is an element of an array
-	peeked  *object // the next object, if peek has read it
+	in     *lineReader
+	dec    *jsontext.Decoder
+	peeked *object // the next object, if peek has read it
 }
 
 // object is a JSON value in a dump, and the line on which it ends.
 type object struct {
-	text json.RawMessage
+	text jsontext.Value
 	line int
 }
 
@@ -48,7 +49,8 @@ func newEntries(r io.Reader) (*entries, error) {
 		return nil, errors.New("the dump is compressed: use 'gunzip -c FILE | doozer load -'")
 	}
 	e := &entries{in: &lineReader{r: in, line: 1, limit: cli.MaxInput}}
-	e.dec = json.NewDecoder(e.in)
+	// parseFile judges the content of an object.
+	e.dec = jsontext.NewDecoder(e.in, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	return e, nil
 }
 
@@ -95,34 +97,21 @@ func (e *entries) read() (*object, error) {
 	}
 	e.in.limit = e.dec.InputOffset() + cli.MaxInput
 	for e.atBracket() {
-		if _, err := e.dec.Token(); err != nil {
+		if _, err := e.dec.ReadToken(); err != nil {
 			return nil, e.jsonError(err)
 		}
-		e.inArray = !e.inArray
 	}
-	var text json.RawMessage
-	if err := e.dec.Decode(&text); err == io.EOF && !e.inArray {
-		return nil, err
-	} else if err != nil {
+	text, err := e.dec.ReadValue()
+	if err != nil {
 		return nil, e.jsonError(err)
 	}
-	return &object{text, e.in.lineAt(e.dec.InputOffset())}, nil
+	return &object{text.Clone(), e.in.lineAt(e.dec.InputOffset())}, nil
 }
 
-// atBracket reports whether the next token begins an array, or has to end one.
+// atBracket reports whether the next token begins or ends an array of objects.
 func (e *entries) atBracket() bool {
-	more := e.dec.More() // it reads up to the next token
-	if e.inArray {
-		return !more
-	}
-	rest := e.dec.Buffered()
-	next := []byte{' '}
-	for isSpace(next[0]) {
-		if _, err := rest.Read(next); err != nil {
-			return false
-		}
-	}
-	return next[0] == '['
+	next := e.dec.PeekKind()
+	return next == ']' || next == '[' && e.dec.StackDepth() == 0
 }
 
 var errTruncated = errors.New("the dump is truncated: it ends in the middle of a file")
@@ -132,25 +121,24 @@ var errTruncated = errors.New("the dump is truncated: it ends in the middle of a
 var errTooLong = errors.New("the object has more than " + cli.Size(cli.MaxInput) + ", but a value can have at most " +
 	cli.Size(store.DefaultMaxValue) + ": a dump has one object for each file")
 
-// jsonError adds the line to a JSON error.
+// jsonError adds the line to a JSON error. It leaves io.EOF unchanged.
 func (e *entries) jsonError(err error) error {
-	var syntax *json.SyntaxError
+	var syntax *jsontext.SyntacticError
 	switch {
-	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF):
+	case errors.Is(err, io.ErrUnexpectedEOF):
 		return fmt.Errorf("line %d: %w", e.in.last(), errTruncated)
 	case errors.Is(err, errTooLong):
-		return fmt.Errorf("line %d: %w", e.in.lineAt(e.begin()+1), err)
+		return fmt.Errorf("line %d: %w", e.in.lineAt(e.begin()+1), errTooLong)
 	case errors.As(err, &syntax):
-		return fmt.Errorf("line %d is not JSON: %w", e.in.lineAt(e.begin()+1), err)
+		return fmt.Errorf("line %d is not JSON: %w", e.in.lineAt(e.begin()+1), syntax.Err)
 	}
-	return err
+	return cmp.Or(errors.Unwrap(err), err) // the decoder wraps the errors of its reader
 }
 
 // begin returns the offset of the value that could not be parsed.
 func (e *entries) begin() int64 {
 	offset := e.dec.InputOffset()
-	rest, _ := io.ReadAll(e.dec.Buffered()) // can't fail: it reads from memory
-	for _, c := range rest {
+	for _, c := range e.dec.UnreadBuffer() {
 		if !isSpace(c) && c != ',' {
 			break
 		}
