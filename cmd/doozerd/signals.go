@@ -27,17 +27,6 @@ func stopSignals() <-chan os.Signal {
 	return signals
 }
 
-// hasTerminal reports whether the program was started from a terminal. SIGHUP then
-// means that the terminal was closed.
-func hasTerminal() bool {
-	f, err := os.OpenFile("/dev/tty", os.O_RDWR|syscall.O_NOCTTY, 0)
-	if err != nil {
-		return false
-	}
-	_ = f.Close()
-	return true
-}
-
 // isStop handles a signal, logs it, and reports whether the program should stop.
 // Without a terminal, SIGHUP asks a service to read its settings or to reopen its
 // log. SIGHUP must not stop a node then, because logrotate sends it to all nodes at

@@ -40,8 +40,10 @@ var starts = []start{
 	{name: "timeout", command: "timeout 1h dash start", file: "./server serve old\necho done"},
 	{name: "timeout in a script", command: "dash start", file: "timeout 1h ./server serve old\necho done", survivesInterrupt: true},
 	{name: "timeout in the background", command: "dash start", file: "timeout 1h ./server serve old &\nwait"},
-	{name: "make", command: "make -f start", file: "all:\n\t./server serve old; echo done", survivesReload: true},
+	underMake,
 }
+
+var underMake = start{name: "make", command: "make -f start", file: "all:\n\t./server serve old; echo done", survivesReload: true}
 
 // An ending is a way in which a command ends.
 type ending struct {
@@ -59,7 +61,7 @@ type ending struct {
 	firstAlone bool
 	// interrupts is set if the signal is SIGINT.
 	interrupts bool
-	// reloads is set if it is SIGHUP or SIGUSR1.
+	// reloads is set if it is SIGHUP or SIGUSR1, as a request to reload.
 	reloads bool
 	// nohup is set if doozer runs under nohup.
 	nohup bool
@@ -81,11 +83,13 @@ func typing(key string) func(*trial) {
 
 const plainLock = "lock --ttl 10m NAME"
 
+var closedTerminal = ending{name: "closed terminal", verb: plainLock, lock: "NAME", terminal: true, end: func(tr *trial) { tr.keyboard.Close() }}
+
 var endings = []ending{
 	{name: "SIGTERM", verb: plainLock, lock: "NAME", end: toDoozer(syscall.SIGTERM)},
 	{name: "Ctrl-C", verb: plainLock, lock: "NAME", terminal: true, interrupts: true, end: typing("\x03")},
 	{name: "Ctrl-Backslash", verb: plainLock, lock: "NAME", terminal: true, end: typing("\x1c")},
-	{name: "closed terminal", verb: plainLock, lock: "NAME", terminal: true, reloads: true, end: func(tr *trial) { tr.keyboard.Close() }},
+	closedTerminal,
 	{name: "SIGINT", verb: plainLock, lock: "NAME", interrupts: true, end: toDoozer(syscall.SIGINT)},
 	{name: "SIGHUP", verb: plainLock, lock: "NAME", reloads: true, end: toDoozer(syscall.SIGHUP)},
 	{name: "SIGQUIT", verb: plainLock, lock: "NAME", end: toDoozer(syscall.SIGQUIT)},

@@ -43,6 +43,16 @@ func TestHelperOfFailedLeader(t *testing.T) {
 	}
 }
 
+// make waits for its child at SIGHUP. So the child must get that signal too, if it comes from
+// a closed terminal.
+func TestClosedTerminal(t *testing.T) {
+	need.NoRace(t, "all of the code runs in other processes")
+	need.Program(t, "make")
+	need.Signals()
+	c := testbed.Start(t, testbed.Options{Binary: programs.Doozerd(t), Nodes: 1})
+	newTrial(t, c, underMake, closedTerminal).run()
+}
+
 // slowApp answers a request when the file "answer" exists.
 const slowApp = `import os, time
 

@@ -60,7 +60,7 @@ type Job struct {
 	// gets SIGTERM at once, and has the usual time until SIGKILL.
 	Lost <-chan struct{}
 	// Signals are forwarded to the command. Only its first process gets SIGHUP, SIGUSR1
-	// and SIGUSR2.
+	// and SIGUSR2, except for the SIGHUP of a closed terminal.
 	Signals <-chan os.Signal
 	// Stop, if not nil, stops the command when it is closed.
 	Stop <-chan struct{}

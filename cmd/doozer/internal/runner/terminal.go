@@ -1,0 +1,29 @@
+package runner
+
+import (
+	"time"
+
+	"github.com/doozer-store/doozer/cmd/internal/tty"
+)
+
+// terminal tells the two meanings of SIGHUP apart. The signal is a hangup if doozer's terminal
+// has just been closed. Otherwise it is a request to reload, also for a server that has outlived
+// its terminal. Times are on session.BootTime.
+type terminal struct {
+	isOpen   bool
+	closedAt time.Duration // 0 if it is open, or if the command started without one
+}
+
+// check notices that the terminal was closed. The guard calls it at each tick.
+func (t *terminal) check(now time.Duration) {
+	if t.isOpen && !tty.IsOpen() {
+		t.isOpen = false
+		t.closedAt = now
+	}
+}
+
+// hasHungUp reports whether a SIGHUP at now is a hangup.
+func (t *terminal) hasHungUp(now time.Duration) bool {
+	t.check(now)
+	return t.closedAt != 0 && now-t.closedAt < hangupTime
+}
