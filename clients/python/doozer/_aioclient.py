@@ -12,7 +12,7 @@ from typing import Any
 from ._aiolock import AsyncLock
 from ._aiowatch import AsyncWatch
 from ._arguments import check_callback
-from ._bridge import result_or_undo, run_in_loop
+from ._bridge import in_this_loop, result_or_undo
 from ._client import DEFAULT_TIMEOUT, DEFAULT_TTL, Client, LockMode
 from ._deadline import run_queued
 from ._discovery import Instance, Leader, LeaderFollower, ServiceFollower
@@ -155,7 +155,7 @@ class AsyncClient:
         missing_ok: bool = False,
     ) -> Follower:
         """Return a mapping that stays up to date. `on_change` runs in the loop."""
-        notify = _in_this_loop(on_change)
+        notify = _for_this_loop(on_change)
         future = in_thread(
             lambda: self._client.follow(pattern, notify, missing_ok=missing_ok)
         )
@@ -204,7 +204,7 @@ class AsyncClient:
         self, name: str, on_change: Callable[[Leader | None], object] | None = None
     ) -> LeaderFollower:
         """Return an object whose `leader` stays up to date."""
-        notify = _in_this_loop(on_change)
+        notify = _for_this_loop(on_change)
         future = in_thread(lambda: self._client.follow_leader(name, notify))
         return await result_or_undo(future, lambda late: late.close())
 
@@ -233,7 +233,7 @@ class AsyncClient:
         self, name: str, on_change: Callable[[list[Instance]], object] | None = None
     ) -> ServiceFollower:
         """Return an object whose `instances` stay up to date."""
-        notify = _in_this_loop(on_change)
+        notify = _for_this_loop(on_change)
         future = in_thread(lambda: self._client.follow_service(name, notify))
         return await result_or_undo(future, lambda late: late.close())
 
@@ -275,12 +275,11 @@ class AsyncClient:
         return self._gates.setdefault(key, asyncio.Lock())
 
 
-def _in_this_loop(
+def _for_this_loop(
     on_change: Callable[..., object] | None
 ) -> Callable[..., object] | None:
     check_callback(on_change)
-    loop = asyncio.get_running_loop()
-    return functools.partial(run_in_loop, loop, on_change) if on_change else None
+    return in_this_loop(on_change) if on_change else None
 
 
 def _restore_async_client(cls: type[AsyncClient], client: Client) -> AsyncClient:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import math
+import os
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
@@ -33,15 +34,23 @@ def call_in_loop(
         loop.call_soon_threadsafe(callback, *args)
 
 
-def run_in_loop(
-    loop: asyncio.AbstractEventLoop, callback: Callable[..., object], *args: object
-) -> None:
-    """Like `call_in_loop`, but wait until the call has ended or the loop is closed."""
-    ended = threading.Event()
-    call_in_loop(loop, callback, *args)
-    call_in_loop(loop, ended.set)
-    while not loop.is_closed() and not ended.wait(1):
-        pass
+def in_this_loop(callback: Callable[..., object]) -> Callable[..., None]:
+    """Return a function for other threads that runs `callback` in the running loop.
+
+    It waits until the call has ended or the loop is closed. After a fork it doesn't
+    wait, because a child usually never runs its copy of the loop.
+    """
+    loop = asyncio.get_running_loop()
+    pid = os.getpid()
+
+    def run(*args: object) -> None:
+        ended = threading.Event()
+        call_in_loop(loop, callback, *args)
+        call_in_loop(loop, ended.set)
+        while os.getpid() == pid and not loop.is_closed() and not ended.wait(1):
+            pass
+
+    return run
 
 
 async def acquire_until(gate: asyncio.Lock, deadline: float) -> bool:

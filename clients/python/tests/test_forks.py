@@ -34,6 +34,10 @@ def test_multiprocessing(python: Start, method: str) -> None:
     assert read_line(python("-m", "pool", method)) == "12"
 
 
+def test_fork_of_asyncio_program(python: Start) -> None:
+    assert read_line(python("-m", "aiopool")) == "new"
+
+
 def test_pickled_objects(node: Doozerd, store: doozer.Client, name: str) -> None:
     def copy(value: T) -> T:
         return cast(T, pickle.loads(pickle.dumps(value)))
