@@ -6,7 +6,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/internal/tty"
 )
 
-// terminal tells the two meanings of SIGHUP apart. The signal is a hangup if doozer's terminal
+// terminal distinguishes two meanings of SIGHUP. The signal is a hangup if doozer's terminal
 // has just been closed. Otherwise it is a request to reload, also for a server that has outlived
 // its terminal. Times are on session.BootTime.
 type terminal struct {
