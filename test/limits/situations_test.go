@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -209,12 +210,28 @@ func (f *fullCluster) restart() {
 	f.startNode(n)
 }
 
+// replaceLogs writes until the running nodes have dropped their present logs. A node keeps its log
+// back to the checkpoint before the last.
+func (f *fullCluster) replaceLogs() {
+	defer f.keepRewriting()()
+	for range 2 {
+		before, err := f.db.Status(f.ctx)
+		f.check(err)
+		testbed.Eventually(f.t, patience, "the running nodes have new checkpoints", func() (bool, string) {
+			now, err := f.db.Status(f.ctx)
+			f.check(err)
+			return slices.EqualFunc(before, now, func(before, now client.NodeStatus) bool {
+				return !before.Reachable || now.CheckpointIndex > before.LastIndex
+			}), fmt.Sprintf("%+v", now)
+		})
+	}
+}
+
 // snapshot returns a node to the cluster after the others have dropped the log that it needs.
 func (f *fullCluster) snapshot() {
-	const checkpointBytes = 128 * mib
 	n := f.follower()
 	n.Kill()
-	f.rewrite(4 * checkpointBytes)
+	f.replaceLogs()
 	f.startNode(n)
 
 	var longest time.Duration
