@@ -123,6 +123,10 @@ func recordCommands(t *testing.T, dir string, c *testbed.Cluster, old programs) 
 // upgradeSteps applies the steps of docs/upgrading.md to the recorded commands.
 var upgradeSteps = strings.NewReplacer("if /new/b rev 999999", "if /new/b exists")
 
+// patient gives more time to a recorded command that doesn't test its timeout. A busy machine
+// needs longer than that to connect.
+var patient = strings.NewReplacer("--from 1 --timeout 100ms", "--from 1 --timeout 1m")
+
 // changedByRaise lists the commands that show the raise of a build's data to level 4: files gain
 // versions and new hashes, and a name's history begins no earlier than the root's.
 var changedByRaise = map[string][]string{
@@ -160,7 +164,7 @@ func replay(t *testing.T, release string, c *testbed.Cluster, now programs) {
 			if slices.Contains(changedByRaise[filepath.Base(release)], line[2:]) {
 				continue
 			}
-			got := play(t, c.URI(), now, upgradeSteps.Replace(line[2:]))
+			got := play(t, c.URI(), now, patient.Replace(upgradeSteps.Replace(line[2:])))
 			if fmt.Sprint(got.status) != rest {
 				t.Errorf("%s: exit status %[3]d, was %[2]s", line, rest, got.status)
 			}
