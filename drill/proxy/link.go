@@ -110,13 +110,16 @@ func (l *Link) Gone() error { return l.update(func() { l.targetDown = true }) }
 // address.
 func (l *Link) There() error { return l.update(func() { l.targetDown = false }) }
 
+// refuses reports whether the link refuses new connections. The caller holds mu.
+func (l *Link) refuses() bool { return l.targetDown && !l.cut }
+
 // update calls fn, which changes the link's state, and then starts or stops
 // listening as the new state requires.
 func (l *Link) update(fn func()) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	fn()
-	refuse := l.targetDown && !l.cut
+	refuse := l.refuses()
 	switch {
 	case l.closed:
 	case refuse && l.ln != nil:
@@ -242,11 +245,11 @@ func (l *Link) Carry(client *net.TCPConn) {
 }
 
 // add registers c and counts its goroutine in running. It returns false if the link
-// is closed or full.
+// is closed or full, or has begun to refuse connections since it accepted c.
 func (l *Link) add(c *conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.closed || len(l.conns) >= maxConns {
+	if l.closed || l.refuses() || len(l.conns) >= maxConns {
 		return false
 	}
 	l.conns[c] = struct{}{}

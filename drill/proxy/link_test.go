@@ -316,3 +316,30 @@ func TestRefusesWhileTheTargetIsGone(t *testing.T) {
 	send(t, c, "a")
 	expect(t, c, "a")
 }
+
+// A link may accept a connection just before its target is gone, and register it after a Reset.
+func TestLateConnectionIsReset(t *testing.T) {
+	l := link(t, echo(t), Options{})
+	ln, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	client, err := net.Dial("tcp", ln.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	accepted, err := ln.AcceptTCP()
+	if err != nil {
+		t.Fatal(err)
+	}
+	send(t, client, "a")
+	if err := l.Gone(); err != nil {
+		t.Fatal(err)
+	}
+	l.Carry(accepted)
+	if _, err := client.Read(make([]byte, 1)); err == nil {
+		t.Error("the link forwards a connection although its target is down")
+	}
+}
