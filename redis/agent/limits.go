@@ -67,6 +67,9 @@ const (
 	// storeSilence is the time after which a master without replicas gives up on the store.
 	// With the second or two in which it notices the replicas, it loses less than 3 s of writes.
 	storeSilence = 2 * doomedEvery
+	// storeSilenceMax is the same for a store that has answered late. The master has noticed the
+	// replicas by then, so this too loses less than 3 s of writes.
+	storeSilenceMax = 2 * time.Second
 	// witnessLimit bounds one request to another node's Redis, with the time to connect.
 	witnessLimit = 1500 * time.Millisecond
 	// graceRound is the duration of one round of a grace, and graceRounds the number of

@@ -77,6 +77,12 @@ func TestStoreProbe(t *testing.T) {
 		if d := silentFor(); d != 10*time.Second-storeSilence {
 			t.Errorf("a lost store is silent for %v", d)
 		}
+		c.Heal()
+		silentFor()
+		c.Cut()
+		if d := silentFor(); d < 10*time.Second-storeSilenceMax {
+			t.Errorf("a store that is lost again is silent for %v", d)
+		}
 	})
 }
 

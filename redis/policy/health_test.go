@@ -88,13 +88,19 @@ func TestReturningNetwork(t *testing.T) {
 
 func TestDoomed(t *testing.T) {
 	alone, missed := Contact{NoReplica: true, NoStore: true}, Contact{NoReplica: true}
+	promised := func(age time.Duration) Contact {
+		return Contact{NoReplica: true, NoStore: true, Promised: true, PromiseAge: age}
+	}
+	unmissed := func(s *Situation) { s.View.Nodes[1].Stat.MissedMaster = false }
 	for _, tt := range []struct {
 		name    string
 		contact Contact
 		change  func(s *Situation)
 		want    bool
 	}{
-		{"cut off from everything", alone, func(s *Situation) { s.View.Nodes[1].Stat.MissedMaster = false }, true},
+		{"cut off from everything", alone, unmissed, true},
+		{"the same with promises from an earlier cut", promised(2 * time.Second), unmissed, true},
+		{"the same, but the agents keep promising", promised(time.Second), unmissed, false},
 		{"the same in a group of two", alone, func(s *Situation) { s.View.Nodes, s.View.Conf.Nodes = s.View.Nodes[:2], 2 }, true},
 		{"the same while paused", alone, func(s *Situation) { s.View.Conf.Paused = true }, false},
 		{"the same with outdated offsets", alone, func(s *Situation) { s.View.Register.StartOffset = 71 }, true},
@@ -108,7 +114,7 @@ func TestDoomed(t *testing.T) {
 		{"the same soon after a failover", missed, func(s *Situation) { s.View.Conf.FlapMs, s.SinceAuto = 60_000, time.Second }, false},
 		{"the same in sync mode", missed, func(s *Situation) { s.View.Conf.Sync = 1 }, true},
 		{"the same, but one has restarted", missed, func(s *Situation) { s.View.Conf.Sync, s.View.Nodes[1].Stat.RunID = 1, "new" }, false},
-		{"missed by one", missed, func(s *Situation) { s.View.Nodes[1].Stat.MissedMaster = false }, false},
+		{"missed by one", missed, unmissed, false},
 		{"missed by no majority", missed, func(s *Situation) { s.View.Nodes[2].Alive = false }, false},
 	} {
 		s := masterWith(Stat{MissedMaster: true})

@@ -23,6 +23,7 @@ func TestNetwork(t *testing.T) {
 		{"cut of the replicas", (*simUsers).cutReplicas},
 		{"cut of the replicas beside a stalling store", (*simUsers).cutReplicasAndStall},
 		{"short cut", (*simUsers).cutBriefly},
+		{"flapping link", (*simUsers).flap},
 		{"outage of everything", (*simUsers).cutEverything},
 		{"quick reboot", (*simUsers).rebootQuickly},
 		{"lost host beside a saving server", (*simUsers).loseHostBesideSaving},
@@ -117,6 +118,35 @@ func (u *simUsers) cutBriefly() {
 	if u.rejected {
 		u.failf("%s has rejected writes", u.m.name)
 	}
+}
+
+// flap lets the master's link fail up to three times before it fails for good, for everything or for
+// the replicas. Each time that it returns, the master finds the other hosts up to a second before
+// the store.
+func (u *simUsers) flap() {
+	everything := u.chance(75)
+	cut := func() {
+		u.doomed = 0 // the replicas have caught up
+		if everything {
+			u.isolate(u.m)
+		}
+		u.block(true)
+	}
+	for range 1 + u.rng.IntN(3) {
+		cut()
+		u.run(simAckLag+u.rng.IntN(u.ttl()/5+1), nil)
+		u.checkDoomed()
+		u.m.redis.isolated = false
+		u.block(false)
+		u.run(u.rng.IntN(1001), nil)
+		u.reconnect(u.m)
+		u.run(simAsk+u.rng.IntN(u.ttl()/4), nil)
+	}
+	if u.elections > 0 {
+		u.failf("%s was deposed without need", u.m.name)
+	}
+	cut()
+	u.expectFailover(u.ttl() + simSlack)
 }
 
 // cutEverything lets no host reach any other for longer than the TTL. They return one by one, and

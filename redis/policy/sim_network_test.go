@@ -36,7 +36,10 @@ type simContact struct {
 	replicaAt int // when a replica of the group last acknowledged
 	storeAt   int // when the store last answered, or was last not needed
 
-	promisedUntil int
+	promisedUntil int // the end of the promise that it has given
+
+	grantedAt    int   // when all others last promised to keep its master
+	grantedEpoch int64 // the epoch of these promises
 }
 
 func ms(n int) time.Duration { return time.Duration(n) * time.Millisecond }
@@ -69,8 +72,9 @@ func (w *world) tendContact(a *simAgent) {
 	}
 	v := w.view(a.version)
 	w.askMaster(a, &v)
-	w.pauseDoomed(a, &v)
-	w.requestPromises(a, &v)
+	c := w.contact(a, &v)
+	w.pauseDoomed(a, &v, c)
+	w.requestPromises(a, &v, c.NoStore)
 }
 
 // askMaster simulates the requests of witness.run in package agent.
@@ -101,8 +105,8 @@ func (w *world) askMaster(a *simAgent, v *View) {
 	}
 }
 
-// pauseDoomed simulates pauser.run in package agent.
-func (w *world) pauseDoomed(a *simAgent, v *View) {
+// contact simulates what the pauser of package agent finds out.
+func (w *world) contact(a *simAgent, v *View) Contact {
 	m := a.redis
 	acknowledges := func(r *simRedis) bool { return r.up && !r.hung && r.linked && r.source == m.addr && r.reaches(m) }
 	if m.hung || slices.ContainsFunc(w.redis, acknowledges) {
@@ -113,26 +117,40 @@ func (w *world) pauseDoomed(a *simAgent, v *View) {
 		a.storeAt = w.now
 	}
 	c.NoStore = w.now-a.storeAt >= simNoStore
+	c.PromiseAge = ms(w.now - a.grantedAt)
+	c.Promised = a.grantedEpoch == v.Epoch && c.PromiseAge < ms(w.ttl()*4/5)
+	return c
+}
+
+// pauseDoomed simulates pauser.run in package agent.
+func (w *world) pauseDoomed(a *simAgent, v *View, c Contact) {
 	s := Situation{View: *v, Name: a.name, SinceAuto: time.Hour}
 	s.View.Fresh = true
 	if a.gate && Doomed(s, c) {
-		m.pausedUntil = w.now + simPause
+		a.redis.pausedUntil = w.now + simPause
 	}
 }
 
-// requestPromises simulates package promise, but the promises only delay an election.
-func (w *world) requestPromises(a *simAgent, v *View) {
+// requestPromises simulates package promise, but the promises keep no gate open.
+func (w *world) requestPromises(a *simAgent, v *View, hurried bool) {
 	if !AsksForPromises(&Situation{View: *v, Name: a.name, Session: a.session}) {
 		return
 	}
-	if s := w.sessions[a.session]; a.session == v.Register.Session && s.deadline-w.now >= w.ttl()*3/8 {
+	lasts := a.session == v.Register.Session && w.sessions[a.session].deadline-w.now >= w.ttl()*3/8
+	if lasts && !hurried {
 		return
 	}
+	granted := 0
 	for _, o := range w.agents {
 		its := w.view(o.version)
 		if o != a && o.up && !a.redis.blocked && o.redis.reaches(a.redis) && its.Epoch == v.Epoch && its.MasterAlive {
 			o.promisedUntil = w.now + w.ttl()
+			granted++
 		}
+	}
+	if granted == len(w.agents)-1 {
+		a.grantedAt = w.now
+		a.grantedEpoch = v.Epoch
 	}
 }
 
@@ -216,8 +234,8 @@ func (u *simUsers) failf(format string, args ...any) {
 	u.fail = cmp.Or(u.fail, fmt.Sprintf(format, args...))
 }
 
-// expectFailover demands that another server accepts writes within d milliseconds, and that the old
-// master has acknowledged doomed writes for at most 3 s.
+// expectFailover demands that another server accepts writes within d milliseconds, and calls
+// checkDoomed.
 func (u *simUsers) expectFailover(d int) {
 	replaced := func() bool {
 		return slices.ContainsFunc(u.agents, func(a *simAgent) bool { return a != u.m && u.acceptsWrites(a) })
@@ -225,6 +243,11 @@ func (u *simUsers) expectFailover(d int) {
 	if !u.run(d, replaced) {
 		u.failf("no other server accepts writes after %d ms", d)
 	}
+	u.checkDoomed()
+}
+
+// checkDoomed demands that the master has acknowledged doomed writes for at most 3 s.
+func (u *simUsers) checkDoomed() {
 	if u.doomed > 3000 {
 		u.failf("%s has acknowledged doomed writes for %d ms", u.m.name, u.doomed)
 	}

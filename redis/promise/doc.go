@@ -3,8 +3,8 @@
 //
 // With failsafe set in the group's conf, a master may continue while the agents of
 // all other nodes promise not to replace it in the register. It requests promises
-// only when its session is about to become invalid, so they don't delay other
-// failovers.
+// only when its session is about to become invalid, or when it hears neither the store
+// nor a replica. So they don't delay other failovers.
 //
 // A promise is given for an epoch that is current in the views of both sides. It
 // lasts for a fixed time from when the promising agent receives the request, even
