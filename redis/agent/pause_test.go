@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -86,12 +87,40 @@ func TestStoreProbe(t *testing.T) {
 	})
 }
 
+// The master a has the replicas b and c, which it may see as y and z. x is outside the group.
 func TestOnlyReplicasOfTheGroupCount(t *testing.T) {
-	v := &failover.View{Nodes: []failover.NodeView{{Name: "b", Addr: "b:1"}}}
-	all := []string{"b:1", "outsider:2"}
-	for recent, want := range map[string]bool{"b:1": true, "outsider:2": false} {
-		if got := (replicas{addrs: all, recent: []string{recent}}).anyRecentOf(v); got != want {
-			t.Errorf("only %s has acknowledged lately: got %v, want %v", recent, got, want)
+	for _, tt := range []struct {
+		name string
+		// The master has listed the replicas in before, and now lists those in recent and silent.
+		before, recent, silent string
+		change                 func(c *failover.NodeView)
+		want                   bool
+	}{
+		{name: "a server of the group", recent: "b:1", silent: "c:1 x:1", want: true},
+		{name: "x with another port", recent: "x:2", silent: "b:1 c:1"},
+		{name: "x with the same port", recent: "x:1", silent: "b:1 c:1"},
+		{name: "x, and the group has disconnected", before: "b:1 c:1 x:1", recent: "x:1"},
+		{name: "x, and c has no link", recent: "x:1", silent: "b:1", change: func(c *failover.NodeView) { c.Stat.Link = "down" }},
+		{name: "x, and c is gone", recent: "x:1", silent: "b:1", change: func(c *failover.NodeView) { c.Alive = false }},
+		{name: "c before it reports its link", recent: "c:1", change: func(c *failover.NodeView) { c.Stat.Link = "down" }, want: true},
+		{name: "other hosts", recent: "y:1", silent: "z:1", want: true},
+		{name: "other hosts, and x", recent: "x:1 y:1", silent: "z:1", want: true},
+		{name: "other hosts, and only x", recent: "x:1", silent: "y:1 z:1"},
+		{name: "other hosts, and x twice", recent: "x:1 x:1", silent: "y:1 z:1"},
+		{name: "b beside c under another host", recent: "b:1", silent: "x:1 z:1", want: true},
+	} {
+		v := &failover.View{Register: failover.Register{Node: "a"}}
+		for _, name := range []string{"a", "b", "c"} {
+			v.Nodes = append(v.Nodes, failover.NodeView{Name: name, Addr: name + ":1", Alive: true, Stat: failover.Stat{Link: "up"}})
+		}
+		if tt.change != nil {
+			tt.change(&v.Nodes[2])
+		}
+		var p replicaProbe
+		p.anyRecent(v, replicas{addrs: strings.Fields(tt.before)})
+		now := replicas{addrs: strings.Fields(tt.recent + " " + tt.silent), recent: strings.Fields(tt.recent)}
+		if got := p.anyRecent(v, now); got != tt.want {
+			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
 		}
 	}
 }

@@ -52,6 +52,31 @@ func Outside(v *failover.View, replicas []string) (outside []string) {
 	return outside
 }
 
+// AnyInGroup reports whether a server of the group must be among some of the master's replicas. all
+// has all of them.
+//
+// It is stricter than Outside: a server is recognized by its port only while its agent reports a
+// link, and only if the outside replicas with that port are too few to explain some.
+func AnyInGroup(v *failover.View, some, all []string) bool {
+	linked := *v
+	linked.Nodes = slices.DeleteFunc(slices.Clone(v.Nodes), func(n failover.NodeView) bool {
+		return !slices.Contains(all, n.Addr) && (!n.Alive || n.Stat.Link != "up")
+	})
+	outside := Outside(&linked, all)
+	for _, addr := range slices.Compact(slices.Sorted(slices.Values(some))) {
+		if slices.ContainsFunc(v.Nodes, func(n failover.NodeView) bool { return n.Addr == addr }) {
+			return true
+		}
+		unknown := net.JoinHostPort(UnknownHost, portOf(addr))
+		i := slices.IndexFunc(outside, func(other string) bool { return other == addr || other == unknown })
+		if i < 0 {
+			return true
+		}
+		outside = slices.Delete(outside, i, i+1)
+	}
+	return false
+}
+
 func portOf(addr string) string {
 	_, port, _ := net.SplitHostPort(addr) // an invalid address has none
 	return port
