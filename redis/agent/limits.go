@@ -61,6 +61,9 @@ const (
 	// doomedPause is the length of one pause of such writes. It outlasts a late check.
 	doomedEvery = 200 * time.Millisecond
 	doomedPause = 600 * time.Millisecond
+	// stepDownPause is the pause of writes that begins when a master steps down. It outlasts closing
+	// the gate and writing the register, and also covers clients that come back too early.
+	stepDownPause = shutLimit + callLimit
 	// ackLagS is the highest lag of a replica that works. It acknowledges once a second, and
 	// Redis counts whole seconds.
 	ackLagS = 1

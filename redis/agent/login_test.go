@@ -20,6 +20,19 @@ import (
 // answer serves lis as a Redis that has one reply to all commands. It returns their number.
 func answer(t *testing.T, lis net.Listener, reply string) *atomic.Int64 {
 	var commands atomic.Int64
+	serveAll(t, lis, func(c io.ReadWriter) {
+		for in := bufio.NewScanner(c); in.Scan(); {
+			if strings.HasPrefix(in.Text(), "*") {
+				commands.Add(1)
+				io.WriteString(c, reply+"\r\n")
+			}
+		}
+	})
+	return &commands
+}
+
+// serveAll calls serve for each connection to lis until the end of the test. It returns the address.
+func serveAll(t *testing.T, lis net.Listener, serve func(io.ReadWriter)) string {
 	var wg sync.WaitGroup
 	t.Cleanup(func() {
 		lis.Close()
@@ -28,17 +41,10 @@ func answer(t *testing.T, lis net.Listener, reply string) *atomic.Int64 {
 	wg.Go(func() {
 		for c, err := lis.Accept(); err == nil; c, err = lis.Accept() {
 			context.AfterFunc(t.Context(), func() { c.Close() })
-			wg.Go(func() {
-				for in := bufio.NewScanner(c); in.Scan(); {
-					if strings.HasPrefix(in.Text(), "*") {
-						commands.Add(1)
-						io.WriteString(c, reply+"\r\n")
-					}
-				}
-			})
+			wg.Go(func() { serve(c) })
 		}
 	})
-	return &commands
+	return lis.Addr().String()
 }
 
 func listen(t *testing.T) net.Listener {

@@ -1,0 +1,105 @@
+package agent
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/redis/policy"
+	"github.com/doozer-store/doozer/redis/replica"
+	"github.com/doozer-store/doozer/redis/stream"
+)
+
+// recordCommands starts a Redis that only replies OK. It passes each command after the handshake
+// through describe. The function commands returns the results.
+func recordCommands(t *testing.T, describe func(command string) string) (addr string, commands func() []string) {
+	var mu sync.Mutex // guards all
+	var all []string
+	serve := func(c io.ReadWriter) {
+		var pending []byte
+		for b := make([]byte, 1); ; {
+			if _, err := io.ReadFull(c, b); err != nil {
+				return
+			}
+			pending = append(pending, b...)
+			switch cmd, _ := stream.First(pending); cmd.Name {
+			case "":
+				continue
+			case "HELLO":
+				io.WriteString(c, "-ERR unknown command\r\n")
+			default:
+				mu.Lock()
+				all = append(all, describe(strings.ToUpper(cmd.Name+" "+string(bytes.Join(cmd.Args, []byte(" "))))))
+				mu.Unlock()
+				io.WriteString(c, "+OK\r\n")
+			}
+			pending = nil
+		}
+	}
+	return serveAll(t, listen(t), serve), func() []string {
+		mu.Lock()
+		defer mu.Unlock()
+		return slices.Clone(all)
+	}
+}
+
+// A master that steps down lets writes wait until the election has begun, and then disconnects its
+// clients. It does not wait for a winner.
+func TestStepDown(t *testing.T) {
+	t.Parallel()
+	c := fakestore.New().Client()
+	if _, err := failover.Init(t.Context(), c, "g", failover.NewConf(3)); err != nil {
+		t.Fatal(err)
+	}
+	paths := failover.Paths("g")
+	addr, commands := recordCommands(t, func(command string) string {
+		if _, err := c.Get(context.Background(), paths.Register()); err == nil {
+			return "in the election: " + command
+		}
+		return command
+	})
+	e := testEnv(t, replica.Target{Addr: addr})
+	e.cfg.Store = c
+	e.cfg.Name = "a"
+	e.paths = paths
+	var err error
+	if e.f, err = failover.Follow(t.Context(), c, "g"); err != nil {
+		t.Fatal(err)
+	}
+	defer e.f.Close()
+	a := &Agent{env: e, state: newState(e), floor: openFloor(e)}
+	a.gate = &gatekeeper{env: e, state: a.state}
+	a.floor.progress = a.gate.progress
+	v := e.f.View()
+	act := policy.Action{Kind: policy.WriteRegister, Next: failover.Register{State: failover.Electing, Cause: failover.CauseCutOff}}
+	if err := a.do(t.Context(), &v, act); err != nil {
+		t.Fatal(err)
+	}
+	want := []string{"CLIENT PAUSE 4000 WRITE", "in the election: CLIENT KILL TYPE NORMAL", "in the election: CLIENT KILL TYPE PUBSUB"}
+	got := slices.DeleteFunc(commands(), func(command string) bool { return strings.Contains(command, "INFO") })
+	if !slices.Equal(got, want) {
+		t.Errorf("Redis got %q, want %q", got, want)
+	}
+}
+
+// The request to the new master can take until its timeout.
+func TestClientsLeaveBeforeTheMasterIsAsked(t *testing.T) {
+	t.Parallel()
+	addr, commands := recordCommands(t, func(command string) string { return command })
+	a := &Agent{
+		env:   testEnv(t, replica.Target{Addr: addr}),
+		state: &state{info: info{"min_slaves_good_slaves": "0"}, own: policy.Own{Master: true}},
+	}
+	if err := a.checkMaster(t.Context(), &failover.View{Register: failover.Register{Addr: addr}}); err == nil {
+		t.Error("a server without a role counts as the master")
+	}
+	if got := commands(); slices.Index(got, "CLIENT KILL TYPE NORMAL") != 0 {
+		t.Errorf("the servers got %q, want CLIENT KILL first", got)
+	}
+}
