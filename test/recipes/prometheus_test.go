@@ -15,8 +15,9 @@ func TestPrometheus(t *testing.T) {
 	web, stopWeb := s.join()
 	db, stopDB := s.join()
 	r := s.open("Prometheus", "10.0.0.9:9187", db)
-	s.start(r.commands[0])
-	s.run(r.commands[1])
+	s.run(r.commands[0])
+	s.start(r.commands[1])
+	s.run(r.commands[2])
 	s.start("prometheus --config.file etc/prometheus/prometheus.yml --storage.tsdb.path data --web.listen-address " + addr)
 	loopback.Await(t, addr)
 	targets := func() string { return get("http://" + addr + "/api/v1/targets") }

@@ -75,7 +75,8 @@ func TestTraefik(t *testing.T) {
 	r := s.open("Traefik", ":80\"", addr+"\"")
 	s.run("mkdir etc/traefik/conf.d")
 	s.balance(addr, func() {
-		s.start(r.commands[0])
+		s.run(r.commands[0])
+		s.start(r.commands[1])
 		s.start("traefik --configFile=etc/traefik/traefik.yml")
 	})
 }
@@ -92,9 +93,13 @@ func TestEnvoy(t *testing.T) {
 	if !strings.Contains(s.read("etc/envoy/envoy.yaml")(), "path: "+s.dir+"/"+name+"}") {
 		t.Errorf("envoy.yaml does not name %s", name)
 	}
-	s.start(r.commands[0])
+	s.run("umask 022; " + r.commands[0])
+	s.start(r.commands[1])
 	_, stopFirst := s.join()
 	s.until("port_value", s.read(name))
+	if mode := s.run("ls -l " + name); !strings.HasPrefix(mode, "-rw-r--r--") {
+		t.Errorf("Envoy's user can't read the file: %s", mode)
+	}
 	s.run("ln " + name + " before")
 	addr, stop := s.join()
 	host, port, _ := net.SplitHostPort(addr)

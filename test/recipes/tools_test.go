@@ -21,7 +21,8 @@ func TestCoreDNS(t *testing.T) {
 	}
 	r := s.open("CoreDNS", "internal:53 {\n", "internal:"+port+" {\n    bind "+host+"\n")
 	_, stop := s.join()
-	s.start(r.commands[0])
+	s.run(r.commands[0])
+	s.start(r.commands[1])
 	s.until("web.internal", s.read("etc/coredns/hosts"))
 	s.start("coredns -conf etc/coredns/Corefile")
 	loopback.Await(t, addr)

@@ -99,6 +99,29 @@ func TestDirectoryFollowsStore(t *testing.T) {
 	})
 }
 
+// An open directory doesn't open a key that is added, or that returns after a deletion.
+func TestNewFilesAreNotForEveryone(t *testing.T) {
+	link := filepath.Join(t.TempDir(), "tls")
+	render := func(names ...string) {
+		t.Helper()
+		files := contents{}
+		for _, name := range names {
+			files[name] = nil
+		}
+		_, err := replaceDir(link, files, accept)
+		must(t, errors.Join(err, removeUnused(link)))
+	}
+	render("cert", "key")
+	must(t, errors.Join(os.Chmod(link, 0o755), os.Chmod(link+"/cert", 0o644)))
+	render("cert")
+	render("cert", "key", "new", "sub/new")
+	for name, want := range map[string]fs.FileMode{"cert": 0o644, "key": 0o640, "new": 0o640, "sub": 0o755, "sub/new": 0o640} {
+		if got := modeOf(t, link+"/"+name); got != want {
+			t.Errorf("%s has the mode %o, want %o", name, got, want)
+		}
+	}
+}
+
 func TestDirectoryRefusals(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		link := filepath.Join(t.TempDir(), "tls")

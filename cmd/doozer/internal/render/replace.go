@@ -47,9 +47,9 @@ func sameFile(a, b string) bool {
 }
 
 // replace atomically replaces the contents of the named file, and reports whether
-// they changed. The file keeps its owner, group and mode. If name is a symbolic link,
-// replace changes the file that the link points to. It first calls check with the
-// path of the new text.
+// they changed. The file keeps its owner, group and mode. A new one is private, since it
+// may have a secret. If name is a symbolic link, replace changes the file that the link
+// points to. It first calls check with the path of the new text.
 func replace(name string, text []byte, check func(path string) error) (changed bool, err error) {
 	if target, err := filepath.EvalSymlinks(name); err == nil {
 		name = target
@@ -64,13 +64,9 @@ func replace(name string, text []byte, check func(path string) error) (changed b
 			return false, err
 		}
 	}
-	mode := fs.FileMode(0o644) // the umask applies to it
-	if old != nil {
-		mode = 0o600 // until the owner is set
-	}
 	dir, base := filepath.Split(name)
 	temp := fmt.Sprintf("%s.%s.%08x", dir, base, rand.Uint32())
-	f, err := os.OpenFile(temp, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
+	f, err := os.OpenFile(temp, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil { // its text without the random name, so that the caller can recognize it
 		return false, fmt.Errorf("create a file beside %s: %w", name, errors.Unwrap(err))
 	}
@@ -78,13 +74,13 @@ func replace(name string, text []byte, check func(path string) error) (changed b
 		if _, err := w.Write(text); err != nil || old == nil {
 			return err
 		}
-		return copyOwner(f, name, old)
+		return copyOwner(f, name, old, old.Mode().Perm())
 	})
 	return err == nil, err
 }
 
-// copyOwner gives f the owner, group and mode of the file that it replaces.
-func copyOwner(f *os.File, name string, old fs.FileInfo) error {
+// copyOwner gives f the owner and group of the file old, and then mode.
+func copyOwner(f *os.File, name string, old fs.FileInfo, mode fs.FileMode) error {
 	info, err := f.Stat()
 	if err != nil {
 		return err
@@ -97,5 +93,5 @@ func copyOwner(f *os.File, name string, old fs.FileInfo) error {
 				"run render as this user or as root, or change the owner of the file", name, was.Uid, was.Gid)
 		}
 	}
-	return f.Chmod(old.Mode().Perm())
+	return f.Chmod(mode)
 }

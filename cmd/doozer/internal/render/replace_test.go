@@ -14,7 +14,7 @@ import (
 func accept(string) error { return nil }
 
 func TestReplace(t *testing.T) {
-	defer syscall.Umask(syscall.Umask(0o027))
+	defer syscall.Umask(syscall.Umask(0))
 	dir := t.TempDir()
 	name := filepath.Join(dir, "a")
 	status := func() string {
@@ -25,7 +25,13 @@ func TestReplace(t *testing.T) {
 		}
 		return info.Mode().String()
 	}
-	if changed, err := replace(name, []byte("1"), accept); !changed || err != nil || status() != "-rw-r-----" {
+	isPrivate := func(path string) error {
+		if mode := modeOf(t, path); mode != 0o600 {
+			t.Errorf("the temporary file has the mode %o", mode)
+		}
+		return nil
+	}
+	if changed, err := replace(name, []byte("1"), isPrivate); !changed || err != nil || status() != "-rw-------" {
 		t.Errorf("a new file: %v, %v, %s", changed, err, status())
 	}
 	if changed, err := replace(name, []byte("1"), accept); changed || err != nil {
