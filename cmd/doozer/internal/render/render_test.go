@@ -8,6 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/files"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 var program = clitest.Of(Register, files.Register)
@@ -45,6 +46,7 @@ func TestRealRender(t *testing.T) {
 	clitest.Step{Line: "set /other x"}.Check(t, program, c.URI())
 	clitest.Step{Line: "txn", Stdin: "set /limit 8\nset /web/b y\ndel /web/a\n"}.Check(t, program, c.URI())
 	w.Expect(t, "b=y 8\nb=y 8\n")
+	poll.Until(t, "the command has succeeded", func() bool { return len(clitest.Entries(t, dir)) == 2 })
 	w.End(t)
 	info, err := os.Stat(file)
 	if err != nil || info.Mode().Perm() != 0o640 {
@@ -97,7 +99,7 @@ func TestRealRenderOnce(t *testing.T) {
 }
 
 // --timeout limits each read of --once, and not the command. The error of a command says that
-// the file is already replaced, since a second call would not run it.
+// the file is already replaced.
 func TestRealOnceRunsCommand(t *testing.T) {
 	t.Parallel()
 	c := clitest.StartReal(t, 1)
@@ -105,6 +107,6 @@ func TestRealOnceRunsCommand(t *testing.T) {
 	clitest.Step{
 		Line:   "render --once --timeout 2s " + template + " " + file + " -- sh -c 'sleep 2.1; exit 3'",
 		Status: 2,
-		Stderr: `.*t.out is already replaced, but sh failed: exit status 3; run it yourself.*\n`,
+		Stderr: `.*t.out is already replaced, but sh failed: exit status 3\n`,
 	}.Check(t, program, c.URI())
 }
