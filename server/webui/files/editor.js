@@ -125,7 +125,7 @@ export class Editor {
       this.flaw,
       hasMarkers(value)
         ? 'Choose between the lines after <<<<<<< and before >>>>>>>, and delete the markers.'
-        : flawOf(value),
+        : flawOf(value, this.path),
     )
     this.align()
   }
@@ -169,7 +169,7 @@ export class Editor {
   review(bytes) {
     const { rev, base, text } = this.draft
     const attempt = { bytes, rev, base, text }
-    const flaw = flawOf(textOf(bytes) ?? '')
+    const flaw = flawOf(textOf(bytes) ?? '', this.path)
     if (!base && !flaw) return void this.write(attempt)
     if (this.button.disabled) return
     const binary = base && [base, bytes].map(textOf).includes(null)

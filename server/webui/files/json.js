@@ -27,9 +27,11 @@ export function parse(text) {
 }
 
 // flawOf describes the syntax error in text that starts like JSON. It returns '' for
-// valid JSON and for any other text.
-/** @param {string} text */
-export function flawOf(text) {
+// valid JSON, for any other text, and if path names a wider format.
+/** @param {string} text @param {string} path @returns {string} */
+export function flawOf(text, path) {
+  if (/\.(ya?ml|jsonc|json5)=?$/i.test(path)) return ''
+  if (/\.(jsonl|ndjson)=?$/i.test(path) && !text.split('\n').some((line) => flawOf(line, ''))) return ''
   if (!/^\s*(\{\s*"|\[\s*[{"])/.test(text)) return ''
   try {
     JSON.parse(text)

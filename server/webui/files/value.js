@@ -52,7 +52,7 @@ export class Value {
     const text = textOf(file.bytes)
     const Hex = () => this.hex()
     if (text === null) return { Hex }
-    const flaw = flawOf(text)
+    const flaw = flawOf(text, file.path)
     const Text = () => [
       flaw && h('p.note', null, flaw),
       h('pre.text', { dir: 'auto', tabindex: 0 }, highlight(file.path, text) ?? text),

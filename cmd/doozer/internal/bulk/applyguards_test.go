@@ -94,6 +94,16 @@ func TestApplyRefusesPlaceholders(t *testing.T) {
 	})
 }
 
+func TestApplyAcceptsGrowingYAMLAndJSONLines(t *testing.T) {
+	inEmptyDir(t, func(t *testing.T, n *clitest.Node) {
+		texts{"a.yaml": "[]\n", "b.yml": "{}\n", "c.jsonl": "{}\n"}.save(t, "in")
+		clitest.Step{Line: "apply in /app --yes", Stderr: applied}.On(t, n)
+		texts{"a.yaml": "- a\n", "b.yml": "b: 1\n", "c.jsonl": "{}\n{}\n"}.save(t, "in")
+		clitest.Step{Line: "apply in /app --dry-run", Status: cli.StatusCondition, Stdout: "(changed .*){3}"}.On(t, n)
+		clitest.Step{Line: "apply in /app --yes", Stderr: ".*changed 3 files.*"}.On(t, n)
+	})
+}
+
 func TestApplyRefusesBrokenText(t *testing.T) {
 	inEmptyDir(t, func(t *testing.T, n *clitest.Node) {
 		const line = "apply in /app --yes"

@@ -23,6 +23,7 @@ func TestRealEdit(t *testing.T) {
 		`EDITOR='echo x >' doozer edit /new/file.json 2>told; grep "not valid JSON" told; [ "$(doozer get /new/file.json)" = x ]`,
 		`doozer set /j {}; EDITOR='echo , >>' doozer edit /j 2>told || [ $? = 64 ]; [ "$(doozer get /j)" = {} ]; grep 'line 1 is not valid JSON' told`,
 		`eval "$(sed -n 's/.*anyway, run: //p' told)"; [ "$(doozer get /j)" = {}, ]; rm -r doozer-edit-*`,
+		`doozer set /y.yaml []; EDITOR='echo - a >' doozer edit /y.yaml; [ "$(doozer get /y.yaml)" = '- a' ]`,
 		`EDITOR=true doozer edit /e 2>told; grep 'edit /e: nothing was changed' told`,
 		`! ls -d doozer-edit-*`, // temporary files are deleted
 		`EDITOR='doozer set /e other; echo mine >' doozer edit /e 2>told || [ $? = 1 ]; [ "$(doozer get /e)" = other ]`,
