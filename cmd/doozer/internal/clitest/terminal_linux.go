@@ -29,26 +29,33 @@ func (n *Node) Answer(t *testing.T, line, answer string) string {
 	return n.onTerminal(t, 80, line, answer+"\n", nil)
 }
 
-func (n *Node) onTerminal(t *testing.T, columns uint16, line, typed string, env []string) string {
+// OpenTerminal returns both ends of a new terminal: that of the user, and that of a program.
+func OpenTerminal(t *testing.T) (ours, tty *os.File) {
 	t.Helper()
 	ours, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
 	if err != nil {
 		need.Skip(t, err.Error())
 	}
-	defer ours.Close()
+	t.Cleanup(func() { ours.Close() })
 	fd := int(ours.Fd())
 	number, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
-	err = errors.Join(err,
-		unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0),
-		unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: columns}))
+	if err := errors.Join(err, unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0)); err != nil {
+		t.Fatal(err)
+	}
+	tty, err = os.OpenFile("/dev/pts/"+strconv.Itoa(number), os.O_RDWR|syscall.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	tty, err := os.OpenFile("/dev/pts/"+strconv.Itoa(number), os.O_RDWR|syscall.O_NOCTTY, 0)
-	if err != nil {
+	t.Cleanup(func() { tty.Close() })
+	return ours, tty
+}
+
+func (n *Node) onTerminal(t *testing.T, columns uint16, line, typed string, env []string) string {
+	t.Helper()
+	ours, tty := OpenTerminal(t)
+	if err := unix.IoctlSetWinsize(int(ours.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: columns}); err != nil {
 		t.Fatal(err)
 	}
-	defer tty.Close()
 
 	var stdin io.Reader = strings.NewReader("")
 	if typed != "" {

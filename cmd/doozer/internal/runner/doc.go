@@ -8,8 +8,9 @@
 // even if doozer is suspended or killed.
 //
 // A command ends when its first process exits. After a signal, the guard also stops
-// the command's other programs, except daemons: see programs.go. A command that doozer
-// has stopped is never a success: see Exit.Status.
+// the command's other programs, except daemons: see programs.go. A server stops its own
+// workers: see server.go. A command that doozer has stopped is never a success: see
+// Exit.Status.
 //
 // # Goroutines
 //
