@@ -13,10 +13,10 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// oldRelease is the commit of version 0.8.0.
-const oldRelease = "86fa462c"
+// oldRelease is the commit of version 0.9.0.
+const oldRelease = "41d9cb87"
 
-var oldSource = flag.String("old-source", "", "`directory` with the source of 0.8.0; the test sets this when it enters the sandbox")
+var oldSource = flag.String("old-source", "", "`directory` with the source of 0.9.0; the test sets this when it enters the sandbox")
 
 var baseImage = flag.String("base-image", "", "`file` with a Debian system; the test sets this when it enters the sandbox")
 

@@ -21,8 +21,8 @@ const (
 	sourcesEnv = "DOOZER_TEST_SOURCES"
 	// installedEnv is set in the sandbox too. It names the directory with what .ci/setup has installed.
 	installedEnv = "DOOZER_TEST_INSTALLED"
-	// oldRelease is the commit of version 0.8.0.
-	oldRelease = "86fa462c"
+	// oldRelease is the commit of version 0.9.0.
+	oldRelease = "41d9cb87"
 	// hangTimeout limits a script, which may compile everything. Only a hang exceeds it.
 	hangTimeout = 20 * time.Minute
 )

@@ -124,7 +124,7 @@ func source(t *testing.T, release string) string {
 }
 
 // previousRelease is the newest release in testdata. Tests compile no other release.
-const previousRelease = "86fa462c"
+const previousRelease = "41d9cb87"
 
 // buildCurrent builds the programs of this tree.
 func buildCurrent(t *testing.T) programs { return buildIn(t, root()) }
