@@ -3,6 +3,7 @@ package proxy
 import (
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -12,6 +13,9 @@ type conn struct {
 	link *Link
 	near *net.TCPConn // accepted by the link
 	done chan struct{}
+
+	forgotten   atomic.Bool // no more data may flow
+	resetsOnUse atomic.Bool // once forgotten, data from the client resets the connection
 
 	mu     sync.Mutex
 	far    *net.TCPConn // connected to the target; nil until dialed; guarded by mu
@@ -43,6 +47,12 @@ func (c *conn) run() {
 // pass waits until data may flow in a direction. It returns false if the connection
 // is closed first.
 func (c *conn) pass(d Direction) bool {
+	if c.forgotten.Load() {
+		if d == Back || !c.resetsOnUse.Load() {
+			<-c.done
+		}
+		return false
+	}
 	if g := c.link.gates[d]; g.isOpen() || c.link.affects(c.near) {
 		return g.pass(c.done)
 	}

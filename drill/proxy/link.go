@@ -196,6 +196,18 @@ func (l *Link) Reset() {
 	}
 }
 
+// Forget ends the traffic of all open connections for good, as a balancer or NAT does that
+// has lost its state. New connections work. If resets is set, a forgotten connection is reset
+// when its client sends something. Otherwise it stays silent.
+func (l *Link) Forget(resets bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for c := range l.conns {
+		c.resetsOnUse.Store(resets)
+		c.forgotten.Store(true)
+	}
+}
+
 // Close closes the link and all its connections, and waits for its goroutines. It
 // may be called more than once.
 func (l *Link) Close() {

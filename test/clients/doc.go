@@ -125,6 +125,7 @@
 //	refuse                reset connections and refuse new ones
 //	slow by=3s            delay the responses. The runner does not multiply this duration
 //	reset, heal           reset connections; undo cut, refuse and slow
+//	forget [resets=true]  silence the open connections for good, or reset each at its next use
 //
 // The following need the feature http. PREFIX selects the next request, or the next
 // count=N requests, that begin with it, such as "PUT /v1/files":

@@ -84,6 +84,7 @@ func (l *links) step(verb string, args fields) (fields, error) {
 		"slow":        func(k *proxy.Link) error { k.Delay(proxy.Back, delay); return nil },
 		"refuse":      func(k *proxy.Link) error { defer k.Reset(); return k.Gone() },
 		"reset":       func(k *proxy.Link) error { k.Reset(); return nil },
+		"forget":      func(k *proxy.Link) error { k.Forget(args["resets"] == "true"); return nil },
 		"heal":        heal,
 	}[verb]
 	if change == nil {
