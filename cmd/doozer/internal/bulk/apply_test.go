@@ -329,7 +329,7 @@ func TestApplyRefuses(t *testing.T) {
 		for args, stderr := range map[string]string{
 			"none /app":                    "none: no such file",
 			"'' /app":                      "DIR is empty",
-			"secret /app":                  "secret: not a directory",
+			"secret /app":                  "secret is neither a directory",
 			"empty /app":                   "empty has no files",
 			"bare /app":                    "bare has no files",
 			"good /app --exclude *":        "good has no files",
