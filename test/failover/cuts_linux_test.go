@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -54,8 +55,7 @@ func TestLongCuts(t *testing.T) {
 	}
 }
 
-// TestLongCutsBesideReleased checks that a group in the middle of an upgrade keeps the limits of
-// a released group. There, the master acknowledges writes until it is replaced, after a TTL.
+// TestLongCutsBesideReleased checks that a group in the middle of an upgrade keeps the same limit.
 func TestLongCutsBesideReleased(t *testing.T) {
 	need.Tier(t, need.Long)
 	released := installed(t, releasedAgent)
@@ -72,11 +72,7 @@ func TestLongCutsBesideReleased(t *testing.T) {
 				g.moveMaster("a")
 				f := faultNamed(name)
 				o := g.run(f, 0)
-				if name == "cut-master" && !strings.Contains(old, "a") {
-					judgeCut(t, f, o, lossLimit) // the master's agent needs no help for that
-				} else {
-					judgeCut(t, f, o, limit)
-				}
+				judgeCut(t, f, o, lossLimit)
 				if o.firstWrite > limit {
 					t.Errorf("%s: the failover took %v, want at most %v", name, o.firstWrite, limit)
 				}
@@ -146,5 +142,46 @@ func TestShortCuts(t *testing.T) {
 			t.Fatalf("%s: there was a failover", name)
 		}
 		g.awaitRecovery()
+	}
+}
+
+// TestStepDown checks that job queues with their default settings get no error when only the
+// replicas are cut off. They move to the next master.
+func TestStepDown(t *testing.T) {
+	need.Tier(t, need.Long)
+	g := startSystem(t, "doozer", fault{})
+	ports := g.system.(*agents).fronts
+	outliveMaster(t, g, g.separate,
+		celeryQueue(t, "Celery", sentinelURL(ports), ""),
+		bullQueue(t, "BullMQ", ioredisSentinels(ports)))
+}
+
+// TestOnlyClientsReachMaster checks the manual's options for BullMQ. A master that has also lost
+// doozer disconnects nobody, so the client must leave by itself.
+func TestOnlyClientsReachMaster(t *testing.T) {
+	need.Tier(t, need.Long)
+	g := startSystem(t, "doozer", fault{})
+	cut := func(m *host) { g.net.disconnect(m.name, append(g.neighbors(m), g.store.hosts...)...) }
+	outliveMaster(t, g, cut, bullQueue(t, "BullMQ", advised(t, "BullMQ")+ioredisSentinels(g.system.(*agents).fronts)))
+}
+
+// outliveMaster cuts the master off for good. The queues must continue at the next one, without a
+// failure. Nothing restarts a program that has exited.
+func outliveMaster(t *testing.T, g *group, cut func(*host), queues ...*jobQueue) {
+	for _, q := range queues {
+		q.awaitJobs(t)
+	}
+	old := g.host(g.master())
+	cut(old)
+	defer g.net.heal()
+	testbed.Eventually(t, outcomeLimit, "there is another master", func() (bool, string) {
+		m := g.master()
+		return m != "" && m != old.name, m
+	})
+	for _, q := range queues {
+		q.awaitJobs(t)
+		if failures := q.failed(); len(failures) > 0 {
+			t.Errorf("%s had %d failures; the first: %s", q.name, len(failures), failures[0])
+		}
 	}
 }

@@ -1,8 +1,6 @@
 package failover
 
 import (
-	"fmt"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -66,13 +64,9 @@ func TestJobs(t *testing.T) {
 	released := installed(t, releasedAgent)
 	g := startSystem(t, "doozer", fault{equip: func(h *host) { h.agent = released }})
 	s := g.system.(*agents)
-	var sentinels []string
-	for _, port := range s.fronts {
-		sentinels = append(sentinels, "{"+ioredisAddr(port)+"}")
-	}
 	queues := []*jobQueue{
-		bullQueue(t, "BullMQ", fmt.Sprintf("name: %q, sentinels: [%s]", groupName, strings.Join(sentinels, ", "))),
-		bullQueue(t, "BullMQ behind HAProxy", ioredisAddr(startHAProxy(t, s))),
+		bullQueue(t, "BullMQ", advised(t, "BullMQ")+ioredisSentinels(s.fronts)),
+		bullQueue(t, "BullMQ behind HAProxy", advised(t, "BullMQ")+ioredisAddr(startHAProxy(t, s))),
 		celeryQueue(t, "Celery", sentinelURL(s.fronts), advised(t, "Celery")),
 	}
 	for _, step := range jobSteps {

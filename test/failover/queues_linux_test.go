@@ -75,6 +75,13 @@ func (q *jobQueue) awaitJobs(t *testing.T) {
 	})
 }
 
+// failed returns the failures since the last count.
+func (q *jobQueue) failed() []string {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return slices.Clone(q.failures)
+}
+
 // stuckAfter exceeds the minute in which BullMQ recovers a job whose worker has lost it.
 const stuckAfter = 90 * time.Second
 
@@ -113,11 +120,11 @@ func (q *jobQueue) count(master *server, since time.Time) (c jobCount) {
 	return c
 }
 
-// bullQueue starts BullMQ. where has the options of ioredis that lead to the master.
-func bullQueue(t *testing.T, name, where string) *jobQueue {
+// bullQueue starts BullMQ with options of ioredis.
+func bullQueue(t *testing.T, name, options string) *jobQueue {
 	q := &jobQueue{name: name, runs: map[string]int{}}
 	q.holds = func(s *server, job string) bool { return s.Do("EXISTS", "bull:"+name+":"+job) == "1" }
-	lines := viewtest.Script(t, workersDir, "steady.js", name, advised(t, "BullMQ")+where)
+	lines := viewtest.Script(t, workersDir, "steady.js", name, options)
 	go func() { // ends with the script
 		for line := range lines {
 			q.record(line)
@@ -130,6 +137,15 @@ func bullQueue(t *testing.T, name, where string) *jobQueue {
 func ioredisAddr(addr string) string {
 	host, port, _ := net.SplitHostPort(addr)
 	return fmt.Sprintf("host: %q, port: %s", host, port)
+}
+
+// ioredisSentinels returns Sentinel ports as options of ioredis.
+func ioredisSentinels(ports []string) string {
+	var list []string
+	for _, port := range ports {
+		list = append(list, "{"+ioredisAddr(port)+"}")
+	}
+	return fmt.Sprintf("name: %q, sentinels: [%s]", groupName, strings.Join(list, ", "))
 }
 
 // celeryQueue starts Celery. settings are statements for tasks.py.

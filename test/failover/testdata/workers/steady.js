@@ -1,6 +1,6 @@
 // Adds ten jobs a second to a queue of BullMQ, and runs them, until the end of its input. It
-// prints "added JOB" and "done JOB". The arguments are the queue, and the options of its
-// connections.
+// prints "added JOB" or "failed: ERROR", and "done JOB". The arguments are the queue, and the
+// options of its connections.
 const { setTimeout: sleep } = require('node:timers/promises')
 const { Queue, Worker } = require('bullmq')
 
@@ -15,7 +15,7 @@ process.stdin.on('end', () => process.exit()).resume()
 async function addJobs() {
   for (let n = 0; ; n++) {
     const jobId = `job-${n}`
-    await queue.add('job', {}, { jobId }).then(() => console.log('added', jobId), report)
+    await queue.add('job', {}, { jobId }).then(() => console.log('added', jobId), (err) => console.log('failed:', err.message))
     await sleep(100)
   }
 }
