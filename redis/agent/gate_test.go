@@ -165,3 +165,30 @@ func slowlog(t *testing.T, addr string) []redis.SlowLog {
 	slices.Reverse(log)
 	return log
 }
+
+// A server that is being promoted can still be disconnected as the old master. If the long delay
+// stayed, its replicas would wait an hour for their copies.
+func TestDisconnectedWhileMakingBacklog(t *testing.T) {
+	t.Parallel()
+	r := redistest.Start(t, redistest.Fence) // it creates no backlog, so makeBacklog keeps waiting
+	s := testEnv(t, replica.Target{Addr: r.Addr}).redis
+	delay := func() int {
+		n, err := s.getInt(t.Context(), "repl-diskless-sync-delay")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+	failed := make(chan error, 1)
+	go func() { failed <- s.makeBacklog(t.Context()) }()
+	for len(failed) == 0 && delay() == 0 {
+		time.Sleep(time.Millisecond)
+	}
+	r.Do("CLIENT", "KILL", "TYPE", "normal")
+	if err := <-failed; err == nil {
+		t.Error("a fenced server has made a backlog")
+	}
+	if got := delay(); got != 0 {
+		t.Errorf("repl-diskless-sync-delay is %d, want 0", got)
+	}
+}
