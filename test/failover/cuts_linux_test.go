@@ -157,7 +157,7 @@ func TestStepDown(t *testing.T) {
 }
 
 // TestOnlyClientsReachMaster checks the manual's options for BullMQ. A master that has also lost
-// doozer disconnects nobody, so the client must leave by itself.
+// doozer disconnects no client, so ioredis must leave by itself.
 func TestOnlyClientsReachMaster(t *testing.T) {
 	need.Tier(t, need.Long)
 	g := startSystem(t, "doozer", fault{})
