@@ -28,6 +28,7 @@ var fullArgs = map[string]string{
 	"revert": "/t/ann --to REV", "undo": "REV --only /t/ann --overwrite",
 	"apply": "in/ann /t/ann --yes", "load": "dump --under /t/ann --overwrite",
 	"backup": "out/backup", "archive": "archive", "render": "--once template out/conf", "exec": "/t/ann --once -- true",
+	"rollout": "/t/ann",
 
 	"lock": "db/ann -- true", "locks": "db/ann", "elect": "db/ann -- true", "run": "-n 1 db/ann -- true",
 	"once": "--every 1h ann -- true", "barrier": "-n 1 ann", "sequence": "ann",

@@ -249,6 +249,7 @@ func TestRealVerbs(t *testing.T) {
 		{Line: "set /env/V x", Stdout: rev},
 		{Line: "exec /env -- printenv V", Stdout: "x\n"},
 		{Line: "exec /env", Status: 64},
+		{Line: "rollout /env", Status: 3}, {Line: "rollout -o json", Status: 3}, {Line: "rollout --wait 1s", Status: 64},
 		{Line: "exec /env -- no-such-command", Status: 127},
 		{Line: "sequence s", Stdout: "1\n"}, {Line: "sequence s -n 2 -o json", Stdout: `\{"number":2\}\n\{"number":3\}\n`}, {Line: "sequence a/b", Status: 64},
 		{Line: "flag set f on", Stdout: rev},

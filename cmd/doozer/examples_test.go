@@ -272,8 +272,8 @@ func TestRealDocs(t *testing.T) {
 				text = strings.Replace(text, section(t, text, s.heading), "", 1)
 			}
 		}
-		if p.page == "docs/config.md" { // test/recipes runs this section, with keys and gunicorn
-			text = strings.Replace(text, section(t, text, "Settings as environment variables"), "", 1)
+		if p.page == "docs/config.md" { // test/recipes runs the first section, with keys and gunicorn
+			text = text[strings.Index(text, "## Keep settings in git"):]
 		}
 		sh.follow(p.page, text, p.least)
 	}

@@ -69,6 +69,7 @@ var uses = []use{
 	{row: "revert", line: "revert GLOB --to 1"},
 	{row: "revert", before: "set /g/a x", line: "revert GLOB --to 1ms"},
 	{row: "exec: each DIR", before: "del -r PATH; set PATH/A x", line: "exec PATH --once -- true"},
+	{row: "rollout", line: "rollout PATH", part: true, status: cli.StatusNoFile},
 	{row: "render: each get and find", line: "render --once DIR/find DIR/out"},
 	{row: "render: each service", line: "render --once DIR/service DIR/out"},
 	{row: "render: each ls and lsdir", line: "render --once DIR/ls DIR/out"},
