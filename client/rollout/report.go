@@ -50,6 +50,9 @@ type Dir struct {
 	Files int `json:"files"`
 }
 
+// UnknownFiles is the number of files in a directory of which the instance may not see all.
+const UnknownFiles = -1
+
 // note is the note of an instance's session.
 type note struct {
 	Exec *Report `json:"exec"`

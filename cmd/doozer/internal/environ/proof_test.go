@@ -197,4 +197,28 @@ func TestExceptedVariable(t *testing.T) {
 	f.set("/env/SECRET", "1")
 	clitest.Step{Line: "rollout /env --wait 2m", Stdout: `LOCK .* current\n`, Stderr: `.*`}.Check(t, program, f.cluster.KeyFile())
 	f.ends("[1]")
+
+	// Its own number of files would equal the reader's after a deletion, and so conceal that.
+	for file, err := range f.db.Walk(t.Context(), "/session/*") {
+		f.must(err)
+		if text := string(file.Value); strings.Contains(text, `"files":`) && !strings.Contains(text, `"files":-1`) {
+			t.Errorf("the report is %s", text)
+		}
+	}
+}
+
+// After the undo of a change that was innocent, nothing is left to undo.
+func TestNoSecondUndo(t *testing.T) {
+	f := newFleet(t, allRights)
+	f.startChecked()
+	f.settle(1)
+	f.touch("sick-1")
+	f.touch("sick-2")
+	f.set("/env/V", "2")
+	f.until("the check fails with its previous variables too", f.rollout)
+	f.advice("undo")
+	f.until("sh runs, but is not healthy", f.rollout)
+	if text := f.rollout(); strings.Contains(text, "run:") {
+		t.Error(text)
+	}
 }
