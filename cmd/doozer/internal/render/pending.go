@@ -5,13 +5,19 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/doozer-store/doozer/internal/sys/wholefile"
 )
 
-// A pendingMark is the path of an empty file that exists from just before FILE changes until COMMAND
-// has succeeded. So a crash can cause a needless reload, but never loses one.
+// maxInterruptions limits the interrupted runs of COMMAND for one text. A render that follows the
+// store then waits for a new text, or a COMMAND that restarts it would do so forever.
+const maxInterruptions = 2
+
+// A pendingMark is the path of a file that exists from just before FILE changes until COMMAND has
+// succeeded. So a crash can cause a needless reload, but never hides a lost one. Its size is the
+// number of interrupted runs of COMMAND for this text, so that counting needs no room on the disk.
 type pendingMark string
 
 // pendingMark returns the mark of FILE. It is in the directory in which render replaces files, since
@@ -25,10 +31,11 @@ func (c *command) pendingMark() pendingMark {
 	return pendingMark(dir + "." + base + ".pending")
 }
 
-// set creates the mark durably, or renews it.
+// set creates the mark durably, or renews it for a new text.
 func (m pendingMark) set() error {
 	f, err := os.OpenFile(string(m), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrExist) {
+		m.setInterruptions(0)
 		_ = os.Chtimes(string(m), time.Time{}, time.Now()) // another user's mark serves as it is
 		return nil
 	}
@@ -48,6 +55,27 @@ func (m pendingMark) renewed() time.Time {
 }
 
 func (m pendingMark) isSet() bool { return !m.renewed().IsZero() }
+
+// interruptions returns how many runs of COMMAND for the present text were interrupted.
+func (m pendingMark) interruptions() int64 {
+	info, err := os.Lstat(string(m))
+	if err != nil {
+		return 0
+	}
+	return info.Size()
+}
+
+// setInterruptions stores that number durably, if the mark is set. It ignores errors, because the
+// reload matters more than its count.
+func (m pendingMark) setInterruptions(n int64) {
+	f, err := os.OpenFile(string(m), os.O_WRONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	_ = f.Truncate(n)
+	_ = f.Sync()
+}
 
 // clearAfter calls reload, and removes the mark if that succeeds. The mark remains if another render,
 // such as an overlapping cron job, has renewed it for a newer text meanwhile.

@@ -52,6 +52,10 @@ func (r *reloadTest) start(script string, flags ...string) (p *os.Process, wait 
 	args := append([]string{"-a", r.node.Addr, "render", "template", r.file}, flags...)
 	cmd := clitest.Command(r.T, append(args, "--", "sh", "-ec", script+"\ncat "+r.text+" >>loads")...)
 	cmd.Dir = r.dir
+	stderr, err := os.Create(r.dir + "/stderr")
+	must(r, err)
+	defer stderr.Close()
+	cmd.Stderr = stderr
 	must(r, cmd.Start())
 	r.Cleanup(func() { _ = cmd.Process.Kill() })
 	return cmd.Process, func() int {
@@ -69,6 +73,15 @@ func (r *reloadTest) run(script string, flags ...string) int {
 func (r *reloadTest) await(name string) {
 	r.Helper()
 	poll.Until(r.T, name+" exists", func() bool { return cli.IsFile(filepath.Join(r.dir, name)) })
+}
+
+// awaitText waits until a file contains want.
+func (r *reloadTest) awaitText(name, want string) {
+	r.Helper()
+	poll.Until(r.T, name+" contains "+want, func() bool {
+		text, _ := os.ReadFile(filepath.Join(r.dir, name))
+		return strings.Contains(string(text), want)
+	})
 }
 
 // expect checks an exit status, and all texts that the command has loaded so far.
@@ -118,6 +131,37 @@ func TestRealInterruptedReloadIsRepeated(t *testing.T) {
 			loads += text
 			r.expect(r.run("", "--once"), cli.StatusDone, loads)
 		}
+	})
+}
+
+// A command that restarts render itself is always interrupted, and must not run at every start.
+func TestRealReloadThatRestartsRender(t *testing.T) {
+	forEachTarget(t, func(r *reloadTest) {
+		runs := ""
+		stopAt := func(signal syscall.Signal, end string) {
+			runs += "x"
+			p, wait := r.start("printf x >>runs; " + end)
+			r.awaitText("runs", runs)
+			if end == "false" {
+				r.awaitText("stderr", "failed")
+			}
+			must(r, p.Signal(signal))
+			wait()
+			text, _ := os.ReadFile(r.dir + "/runs") // a failure may have been repeated
+			runs = string(text)
+		}
+		for i, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+			r.node.Write(r.T, "/limit", fmt.Sprint(i+1))
+			stopAt(signal, "sleep 600")
+			stopAt(signal, "false") // a failure doesn't count
+			stopAt(signal, "sleep 600")
+
+			p, wait := r.start("")
+			r.awaitText("stderr", "interrupted 2 times")
+			must(r, p.Signal(syscall.SIGTERM))
+			r.expect(wait(), cli.StatusError, "0")
+		}
+		r.expect(r.run("", "--once"), cli.StatusDone, "02")
 	})
 }
 
