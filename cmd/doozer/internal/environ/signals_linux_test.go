@@ -17,12 +17,13 @@ import (
 )
 
 // signalServer logs its start and its signals. At SIGTERM, it waits for its worker, which has no
-// handler, and which ends when the file "finish" exists. At SIGINT and SIGWINCH, it exits with 0.
+// handler, and which ends when the file "finish" exists. At SIGINT and SIGWINCH, it exits with 0,
+// unless the file "console" exists.
 const signalServer = `
 	sub note { open my $f, '>>', 'log'; print $f "@_\n" }
 	my $worker = fork or do { select undef, undef, undef, 0.01 until -e 'finish'; exit };
-	$SIG{$_} = sub { note $_[0] } for qw(TTIN TTOU);
-	$SIG{$_} = sub { note $_[0]; exit 0 } for qw(INT WINCH);
+	$SIG{$_} = sub { note $_[0] } for qw(TTIN TTOU USR1);
+	$SIG{$_} = sub { note $_[0]; exit 0 unless -e 'console' } for qw(INT WINCH);
 	$SIG{TERM} = sub { note 'TERM'; $stops = 1 };
 	note "up$ENV{V}";
 	select undef, undef, undef, 0.01 until $stops;
@@ -136,6 +137,19 @@ func TestSignalsOfServers(t *testing.T) {
 	}
 }
 
+// A terminal sends SIGWINCH when its window gets a new size, which must not stop Apache.
+func TestResizeIsNotPassedOn(t *testing.T) {
+	t.Parallel()
+	keyboard, tty := clitest.OpenTerminal(t)
+	s := newSignalTrial(t, "run --count 1 a", tty)
+	s.check(unix.IoctlSetWinsize(int(keyboard.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 30, Col: 90}))
+	s.check(s.doozer.Process.Signal(syscall.SIGUSR1))
+	s.awaitLog("up1 USR1")
+	s.finishWorker()
+	s.check(s.doozer.Process.Signal(syscall.SIGTERM))
+	s.awaitEnd(0, "up1 USR1 TERM worker=0")
+}
+
 // A server that is asked to stop during a change has not failed because of it.
 func TestSignalDuringAChange(t *testing.T) {
 	const verb = "exec /env --settle 5s"
@@ -170,15 +184,35 @@ func TestSignalDuringAChange(t *testing.T) {
 		s.typeCtrlC(keyboard)
 		s.awaitEnd(143, "up1 TERM INT")
 	})
+	t.Run("Ctrl-C that the program has survived", func(t *testing.T) {
+		t.Parallel()
+		keyboard, tty := clitest.OpenTerminal(t)
+		s := newSignalTrial(t, verb, tty)
+		s.check(os.WriteFile(filepath.Join(s.doozer.Dir, "console"), nil, 0o666))
+		witness := s.awaitWitness("")
+		s.typeCtrlC(keyboard)
+		s.awaitLog("up1 INT")
+		s.awaitWitness(witness)
+		s.setV("2")
+		s.awaitLog("up1 INT TERM worker=2 up2")
+	})
 }
 
-// typeCtrlC types Ctrl-C, as soon as the guard has the process by which it notices that.
-func (s *signalTrial) typeCtrlC(keyboard *os.File) {
+// awaitWitness returns the id of the process by which the guard notices Ctrl-C, once it differs
+// from previous. Each Ctrl-C ends one.
+func (s *signalTrial) awaitWitness(previous string) (pid string) {
 	need.Program(s.T, "pgrep")
 	clitest.Until(s.cluster, "the guard is ready", func() (bool, string) {
 		out, err := exec.Command("pgrep", "--session", fmt.Sprint(s.doozer.Process.Pid), "--full", "doozer_witness").CombinedOutput()
-		return err == nil, string(out)
+		pid = string(out)
+		return err == nil && pid != previous, pid
 	})
+	return pid
+}
+
+// typeCtrlC types Ctrl-C, as soon as the guard can notice that.
+func (s *signalTrial) typeCtrlC(keyboard *os.File) {
+	s.awaitWitness("")
 	_, err := keyboard.WriteString("\x03")
 	s.check(err)
 }

@@ -13,17 +13,17 @@ import (
 // At SIGTERM, a server such as Celery lets its workers finish, but the same signal would kill
 // them. So with Command.IsServer, a process gets SIGTERM only if its parent can't pass it on:
 // see recipients. The others are workers, and get it when their parent has exited, or when
-// SIGKILL is near. A launcher that catches SIGTERM and only waits looks just like a server, so its
-// program must wait for that too.
+// SIGKILL is near, or after workerWait if none follows. A launcher that catches SIGTERM and only
+// waits looks just like a server, so its program must wait for that too.
 //
 // SIGINT goes to the whole group, as Ctrl-C does. Launchers rely on that, and don't forward it.
 
 // ServerSignals returns the signals to forward to a server, besides those of any command. Apache
-// stops at SIGWINCH, and gunicorn adds or removes a worker at the other two. A terminal needs
-// those for its job control.
+// stops at SIGWINCH, and gunicorn adds or removes a worker at the other two. In a terminal they
+// mean something else: a window has a new size, or a background job must wait.
 func ServerSignals() []os.Signal {
 	if tty.IsOpen() {
-		return []os.Signal{syscall.SIGWINCH}
+		return nil
 	}
 	return []os.Signal{syscall.SIGWINCH, syscall.SIGTTIN, syscall.SIGTTOU}
 }
@@ -32,6 +32,9 @@ func ServerSignals() []os.Signal {
 func (w *watchdog) termServer() {
 	isOther := func(pid int) bool { return groupOf(pid) != w.group || pid == w.witness.pid }
 	w.workers = slices.DeleteFunc(descendants(w.pid, w.earlier), isOther)
+	if w.start.Grace < 0 {
+		w.termWorkersAt = min(w.termWorkersAt, session.BootTime()+workerWait)
+	}
 	clear(w.gotTerm) // a second signal is passed on too
 	for _, pid := range slices.DeleteFunc(orphans(w.pid), isOther) {
 		w.termRecipients(pid)
@@ -56,14 +59,14 @@ func (w *watchdog) termRecipients(pid int) {
 func (w *watchdog) advanceServer(now time.Duration) {
 	isLost := w.lostAt != 0
 	// A script may outlive SIGINT: bash goes on if its program has handled the signal.
-	if w.escalateAt != 0 && (now >= w.escalateAt || w.exit != nil || isLost) {
+	if w.escalateAt != 0 && (now >= w.escalateAt || isLost || w.isInterruptOver()) {
 		w.escalateAt = 0
 		w.signal(syscall.SIGTERM)
 	}
 	if len(w.workers) == 0 {
 		return
 	}
-	isLate := isLost || now >= w.killAt-w.grace()/workerGraceDivisor
+	isLate := isLost || now >= min(w.termWorkersAt, w.killAt-w.grace()/workerGraceDivisor)
 	adopted := orphans(w.pid)
 	for _, pid := range w.workers {
 		if w.gotTerm[pid] || groupOf(pid) != w.pid {
@@ -76,11 +79,21 @@ func (w *watchdog) advanceServer(now time.Duration) {
 	}
 }
 
-// interrupt stops a server with SIGINT. SIGTERM follows after half of the grace.
+// isInterruptOver reports whether SIGINT has ended all that it can end. It kills a launcher such as
+// flock at once, while the server behind it needs time, and would take SIGTERM for an order to hurry.
+func (w *watchdog) isInterruptOver() bool {
+	runs := func(pid int) bool { return groupOf(pid) == w.pid && !isZombie(pid) }
+	return w.exit != nil && (w.phase == released || !slices.ContainsFunc(w.interrupted, runs))
+}
+
+// interrupt stops a server with SIGINT. SIGTERM follows after half of the grace, or when
+// isInterruptOver.
 func (w *watchdog) interrupt() {
 	if w.phase < stopping {
 		w.enter(stopping)
 		w.escalateAt = session.BootTime() + w.start.Grace/2
+		// Ask first, because a server may ignore further signals once it has got one.
+		w.interrupted = slices.DeleteFunc(descendants(w.pid, w.earlier), outlivesInterrupt)
 		w.signal(syscall.SIGINT)
 		w.signalGroup(syscall.SIGCONT)
 	}

@@ -1,6 +1,8 @@
 package runner
 
 import (
+	"encoding/gob"
+	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -9,7 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 // serverFiles are a server, and programs that start their arguments. The server's worker has no
@@ -29,7 +33,7 @@ var serverFiles = map[string]string{
 		until [ -s log ]; do sleep 0.01; done; sleep 0.5; echo job is done >>log`,
 	"plain":    "#!/bin/sh\n\"$@\"; exit",
 	"traps":    "#!/bin/sh\ntrap : TERM; \"$@\"; exit",
-	"loops":    "#!/usr/bin/env bash\nwhile :; do \"$@\"; set -- sleep 1000; done",
+	"loops":    "#!/usr/bin/env bash\ntrap : INT; while :; do \"$@\"; set -- sleep 1000; done",
 	"dies":     "#!/usr/bin/perl\nsystem @ARGV",
 	"ignores":  "#!/usr/bin/perl\n$SIG{TERM} = 'IGNORE'; system @ARGV",
 	"blocks":   "#!/usr/bin/perl\nuse POSIX; my $p = fork or exec @ARGV; sigprocmask SIG_BLOCK, POSIX::SigSet->new(SIGTERM); waitpid $p, 0",
@@ -117,6 +121,36 @@ func TestServerStopsItsWorkers(t *testing.T) {
 	together(t, tests)
 }
 
+// Without a grace, a server that only waits for its workers must not run forever. The test takes the
+// place of the guard, so that it can choose the time.
+func TestWorkersWithoutGrace(t *testing.T) {
+	t.Parallel()
+	s := newServer(t, "waits sh -c 'echo $$ >pid; exec sleep 1000'", nil)
+	s.Grace = noGrace
+	w := &watchdog{reports: gob.NewEncoder(io.Discard)}
+	l := &launch{Command: s.Command, Forever: true}
+	l.Env = append(os.Environ(), s.Env...)
+	w.begin(order{Start: l})
+	if w.pid == 0 {
+		t.Fatal("the server has not started")
+	}
+	defer w.signalGroup(syscall.SIGKILL)
+	worker := s.program()
+
+	before := session.BootTime()
+	w.signal(syscall.SIGTERM)
+	s.await("log")
+	w.advance(before + workerWait - time.Second)
+	if w.gotTerm[worker] {
+		t.Error("the worker has got SIGTERM early")
+	}
+	w.advance(session.BootTime() + workerWait)
+	poll.Until(t, "the server exits", func() bool { return isZombie(w.pid) })
+	if w.killAt != never {
+		t.Errorf("SIGKILL is due at %v", w.killAt)
+	}
+}
+
 // The next holder may start soon after a loss, so all processes get SIGTERM, also during a stop.
 func TestLossStopsWorkers(t *testing.T) {
 	t.Parallel()
@@ -151,6 +185,21 @@ func TestInterruptedServer(t *testing.T) {
 			if exit := interrupted(t, "dies server").expect("INT, job is done, status 0"); exit.Status != 130 {
 				t.Errorf("%+v, want status 130", exit)
 			}
+		},
+		"server behind a launcher that dies": func(t *testing.T) {
+			interrupted(t, `perl -e 'fork or exec @ARGV; wait' server`).expect("INT, job is done, status 0")
+		},
+		"background server with a handler": func(t *testing.T) {
+			s := interrupted(t, `bash -c 'sleep 1000 & nohup plain server & wait'`)
+			s.Grace = time.Hour // sleep ignores SIGINT, and must not wait for half of this
+			s.expect("INT, job is done, status 0")
+		},
+		"background server that goes on": func(t *testing.T) {
+			const goesOn = `perl -e '$SIG{INT} = sub {}; $SIG{TERM} = sub { system "echo TERM >>log"; exit }; ` +
+				`open my $f, ">ready"; print $f "\n"; close $f; sleep 1 while 1'`
+			s := interrupted(t, `sh -c '"$@" & wait' sh `+goesOn)
+			s.Grace = 6 * time.Second
+			s.expect("TERM")
 		},
 		"script that goes on": func(t *testing.T) {
 			s := interrupted(t, `loops sh -c 'trap "exit 0" INT; `+awaitSignal+`'`)
