@@ -3,11 +3,9 @@ package failover
 import (
 	"bytes"
 	"flag"
-	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -26,11 +24,7 @@ func TestPowerCuts(t *testing.T) {
 	for _, kind := range []string{"ext4", "xfs"} {
 		t.Run(kind, func(t *testing.T) {
 			g, all := startOnDisks(t, kind, nil)
-			var sentinels []string
-			for _, port := range g.system.(*agents).fronts {
-				sentinels = append(sentinels, "{"+ioredisAddr(port)+"}")
-			}
-			queue := bullQueue(t, "BullMQ", fmt.Sprintf("name: %q, sentinels: [%s]", groupName, strings.Join(sentinels, ", ")))
+			queue := bullQueue(t, "BullMQ", advised(t, "BullMQ")+ioredisSentinels(g.system.(*agents).fronts))
 			seed := need.Seed()
 			rng := rand.New(rand.NewPCG(seed, 0))
 			zeros := 0
