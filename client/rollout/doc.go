@@ -1,5 +1,5 @@
-// Package rollout (internal to doozer) tells which instance of "doozer exec" runs with which
-// settings, and why a change has stopped.
+// Package rollout (internal to doozer) reports which instance of "doozer exec" runs with
+// which settings, and why a change has stopped.
 //
 // Instances take turns under a lock. The package adds two records to the files that they have
 // anyway, so an instance needs no further right:

@@ -11,8 +11,8 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 )
 
-// TTL is that of an instance's session. An instance that is frozen, cut off or dead is listed for at
-// least so long, and an idle one sends a heartbeat every 40 s.
+// TTL is the TTL of an instance's session. An instance that is frozen, cut off or dead is listed for
+// at least so long, and an idle one sends a heartbeat every 40 s.
 const TTL = 2 * time.Minute
 
 // State is the relation of an instance to the stored settings.
@@ -27,7 +27,7 @@ const (
 	Silent   State = "silent"   // it has missed a change or a heartbeat; only Read sets this
 )
 
-// Report is what an instance says about itself.
+// Report is an instance's description of its own state.
 type Report struct {
 	// Dirs are the directories of its settings, as it has read them at the rev Seen.
 	Dirs []Dir `json:"dirs"`
@@ -61,8 +61,8 @@ type note struct {
 // Publisher publishes the reports of one instance.
 type Publisher struct{ s *session.Session }
 
-// NewPublisher opens the session of an instance. It also ends those of this host's instances that
-// were killed, which would otherwise be listed as silent.
+// NewPublisher opens the session of an instance. It also ends the sessions of killed instances on
+// this host, which would otherwise be listed as silent.
 func NewPublisher(ctx context.Context, st session.Store, program string) (*Publisher, error) {
 	s, err := session.Open(ctx, st, session.Who(program), session.TTL(TTL))
 	if err != nil {
@@ -92,5 +92,5 @@ func parseReport(f client.File) (session.Record, *Report) {
 	return record, n.Exec
 }
 
-// IsDir reports whether path is valid as that of a directory of settings.
+// IsDir reports whether path can name a directory of settings.
 func IsDir(path string) bool { return len(path) > 1 && fileset.Of(path).Path == path }

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
@@ -14,6 +15,18 @@ import (
 // the file sick-V exists.
 func (f *fleet) startChecked() *clitest.Running {
 	return f.start("--check", `echo "is $V"; echo "is $V" >&2; [ "$V" != sick ] && [ ! -e '`+f.dir+`'/"sick-$V" ]`)
+}
+
+// statusOf waits until an instance has ended by itself.
+func (f *fleet) statusOf(r *clitest.Running) int {
+	f.Helper()
+	select {
+	case status := <-r.Status:
+		return status
+	case <-time.After(clitest.Patience):
+		f.Fatalf("exec goes on after the starts %s", f.log())
+		return 0
+	}
 }
 
 // advice runs the command with a verb that the output of rollout suggests.
@@ -139,7 +152,7 @@ func TestStartDoesNotGoBack(t *testing.T) {
 	f.settle(1)
 	f.stop(r)
 	f.set("/env/V", "bad")
-	if status := <-f.start().Status; status != 3 {
+	if status := f.statusOf(f.start()); status != 3 {
 		t.Errorf("status %d", status)
 	}
 	f.set("/env/V", "1")
@@ -147,7 +160,7 @@ func TestStartDoesNotGoBack(t *testing.T) {
 	f.settle(1)
 	f.set("/env/V", "bad")
 	f.until("[1 !bad 1 !bad 1]", f.log)
-	if status := <-f.start("--once").Status; status != 3 || f.log() != "[1 !bad 1 !bad 1 !bad]" {
+	if status := f.statusOf(f.start("--once")); status != 3 || f.log() != "[1 !bad 1 !bad 1 !bad]" {
 		t.Errorf("with --once: status %d after the starts %s", status, f.log())
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
-// startup is what an instance knows before it starts the program.
+// startup has the settings among which an instance chooses for the first start.
 type startup struct {
 	stored settings
 	cached variables // nil without a usable cache
