@@ -140,3 +140,22 @@ func TestRolloutWithNarrowKey(t *testing.T) {
 		}
 	})
 }
+
+// An outage that begins just before the wait is like one just after its start.
+func TestRolloutWaitsForTheStore(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		node := n.Cluster.Nodes()[0]
+		rev := n.Write(t, "/env/V", "1")
+		newStandIn(t, n, "exec.env", "/env").say(rollout.Current, rev)
+		node.Crash()
+		for _, line := range []string{"rollout /env", "rollout /env --wait 1s"} {
+			clitest.Step{Line: line, Status: cli.StatusError, Stderr: `.*no node can be reached.*`}.On(t, n)
+		}
+		r := n.Start(t, "rollout", "/env", "--wait", "1h", "--timeout", "1s")
+		time.Sleep(5 * time.Second)
+		node.Restart()
+		if text, _ := r.Out.ReadString(0); <-r.Status != 0 {
+			t.Errorf("%s%s", text, r.Stderr)
+		}
+	})
+}
