@@ -64,20 +64,50 @@ func TestService(t *testing.T) {
 	t.Run("exec", h.testExec)
 }
 
-// testExec runs the unit of docs/config.md through a change, and a start without the store.
+// databaseApp logs its start. It responds with 500 if DB_HOST has a typo.
+const databaseApp = `#!/usr/bin/python3
+import http.server, os
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(500 if os.environ["DB_HOST"] == "typo" else 200)
+        self.end_headers()
+
+with open("/var/lib/app/log", "a") as log:
+    print(os.environ["DB_HOST"], end=" ", file=log)
+http.server.HTTPServer(("127.0.0.1", 8080), Handler).serve_forever()
+`
+
+// testExec runs the unit of docs/config.md through a good change, one that fails its check, and a
+// start without the store.
 func (h *host) testExec(t *testing.T) {
-	h.write(t, "/opt/app/server", "#!/bin/sh\necho start $WORKERS >>/var/lib/app/log\nexec sleep 1000\n")
+	h.write(t, "/opt/app/server", databaseApp)
 	h.write(t, "/etc/systemd/system/app.service", between(t, "docs/config.md", "```ini\n", "```"))
 	h.run(t, "doozer access add "+between(t, "docs/config.md", "$ doozer access add ", "\n"))
 	h.run(t, `chmod +x /opt/app/server; install -D -o app -m 600 app.key /etc/doozer/app.key
-		doozer set /app/env/WORKERS 4; systemctl enable --now app`)
-	h.await(t, "cat /var/lib/app/log", "start 4\n")
-	h.run(t, "doozer set /app/env/WORKERS 5")
-	h.run(t, "sleep "+between(t, "docs/config.md", "$ sleep ", "\n"))
+		doozer set /app/env/DB_HOST db1; systemctl enable --now app`)
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(h.run(t, "journalctl -u app"))
+		}
+	})
+	rollout := "doozer rollout " + between(t, "docs/config.md", "$ doozer rollout ", "\n")
+	h.await(t, "cat /var/lib/app/log", "db1")
+	h.run(t, "doozer set /app/env/DB_HOST db2; "+rollout)
+
+	rev := strings.TrimSpace(h.run(t, "doozer set /app/env/DB_HOST typo"))
+	out := h.run(t, rollout+" 2>&1 || echo status $?")
+	for _, want := range []string{"DB_HOST", "status 500", "undo " + rev, "status 1"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the output of rollout lacks %q:\n%s", want, out)
+		}
+	}
+	h.run(t, "doozer undo "+rev+"; "+rollout)
+
 	h.run(t, "systemctl stop app doozer-node")
 	h.await(t, "systemctl show -p Result app", "success")
 	h.run(t, "systemctl start app")
-	h.await(t, "cat /var/lib/app/log", "start 4\nstart 5\nstart 5\n")
+	h.await(t, "cat /var/lib/app/log", "db1 db2 typo db2 db2")
 }
 
 // startApp follows the manual's steps for the unit. Unless they are empty, start and rights

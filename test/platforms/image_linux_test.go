@@ -18,6 +18,7 @@ func TestImage(t *testing.T) {
 		step(t, "confinement", func(t *testing.T) { checkConfined(t, "doozer") })
 		step(t, "stop and start", testStopAndStart)
 		step(t, "lock", testLock)
+		step(t, "exec", testExec)
 		sh(t, "podman rm -f doozer")
 		step(t, "memory", testMemory)
 		step(t, "Docker's Compose", testDockerCompose)
@@ -67,6 +68,54 @@ func testLock(t *testing.T) {
 	sh(t, "podman stop -t 120 holder; doozer lock -w 0 job -- true")
 	hold("15s")
 	sh(t, "podman kill holder; doozer lock -w 2m job -- true")
+}
+
+// importPython creates a stand-in for an application's image. Like that of importGo, it is empty
+// but for the application, and gets the machine's programs as mounts.
+const importPython = `mkdir -p /run/python/{usr/local/bin,tmp,app}
+	cd /run/python
+	ln -s usr/bin usr/lib usr/lib64 .
+	printf '#!/bin/sh\nexec python3 -m gunicorn "$@"\n' >usr/local/bin/gunicorn
+	chmod +x usr/local/bin/gunicorn
+	cat >app/app.py <<END
+import os
+def app(environ, start_response):
+    host = os.environ["DB_HOST"]
+    start_response("500 No database" if host == "typo" else "200 OK", [])
+    return [host.encode()]
+END
+	tar -c . | podman import -c 'ENV PATH=/usr/local/bin:/usr/bin' -c 'WORKDIR /app' - localhost/python`
+
+// testExec runs the container of docs/config.md through a good change, a bad one and a stop.
+func testExec(t *testing.T) {
+	_, lines, _ := strings.Cut(sh(t, "cat docs/config.md"), "```dockerfile\n")
+	lines, _, _ = strings.Cut(lines, "```")
+	sh(t, importPython)
+	sh(t, `mkdir /run/app
+		printf 'FROM localhost/python\n%s' "$1" >/run/app/Containerfile
+		buildah build -t localhost/app /run/app
+		doozer set /app/env/DB_HOST db1
+		podman run -d --name app --cap-drop all --network container:doozer -e DOOZER_URI=127.0.0.1:8046 \
+			$(printf -- '-v %s ' /usr/bin:/usr/bin:ro /usr/lib:/usr/lib:ro /usr/lib64:/usr/lib64:ro) localhost/app`, lines)
+	const get = "nsenter -n -t $(podman inspect -f {{.State.Pid}} app) curl -fsS 127.0.0.1:8080"
+	await(t, get, "db1")
+	sh(t, "doozer set /app/env/DB_HOST db2; doozer rollout /app/env --wait 5m")
+	expect(t, get, "db2")
+
+	rev := sh(t, "doozer set /app/env/DB_HOST typo")
+	out := sh(t, "doozer rollout /app/env --wait 5m 2>&1 || echo status $?")
+	for _, want := range []string{"DB_HOST", "status 500", "undo " + rev, "status 1"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the output of rollout lacks %q:\n%s", want, out)
+		}
+	}
+	await(t, get, "db2")
+	sh(t, "doozer undo $1; doozer rollout /app/env --wait 5m", rev)
+
+	sh(t, "podman stop -t 120 app")
+	expect(t, "podman wait app", "143")
+	expect(t, "doozer rollout /app/env >/dev/null || echo $?", "3")
+	sh(t, "podman rm app")
 }
 
 // testMemory checks that a node notices limits. The sandbox can't create cgroups, so a plain

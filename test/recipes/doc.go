@@ -1,7 +1,7 @@
 // Package recipes (internal to doozer) runs the examples of docs/integrations.md, and the
-// first one of docs/web-team.md, with the real programs. A test reads files and commands from
-// the page, so the page can't be out of date. It only replaces addresses and directories (see
-// page_test.go).
+// first ones of docs/config.md and docs/web-team.md, with the real programs. A test reads files and
+// commands from the page, so the page can't be out of date. It only replaces addresses and
+// directories (see page_test.go).
 //
 // It also runs the programs of docs/etcd.md and examples/etcd, and the locks for PHP and Java of
 // docs/http.md. On the etcd port, it tests:

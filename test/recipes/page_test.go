@@ -43,9 +43,10 @@ func readRecipe(t *testing.T, text, title string) recipe {
 			if m := fileName.FindStringSubmatch(last); inBlock && m != nil {
 				file = m[1]
 			}
-		case inBlock && file != "":
+		case inBlock && file != "" && (!isCommand || r.files[file] != ""):
 			r.files[file] += line
 		case inBlock && isCommand:
+			file = "" // the text before the block has only ended with a name
 			r.commands = append(r.commands, strings.TrimSpace(command))
 		}
 		if line != "\n" {
