@@ -22,5 +22,9 @@
 // starts directly, or through a plain start script, a trap, a pipeline, timeout or make. It crosses
 // these with the ways in which a command ends.
 //
+// TestFleet, in the long tier, runs real servers under doozer exec. Each of its 200 rounds has a
+// good or a bad change, and a fault of an instance, a node or a right. Its judge reads only what the
+// servers have logged, and the results of doozer rollout.
+//
 // DOOZER_TEST_SEED repeats the settings of a run, but not the order of its goroutines.
 package lockcheck
