@@ -37,7 +37,8 @@ const (
 
 	// The test records these before it acts, and rolloutPasses afterwards.
 	lifeBegins    = "launch"
-	lifeIsHit     = "hit" // exec, its guard or its server gets a signal that ends it
+	lifeIsHit     = "hit"     // exec, its guard or its server gets a signal that ends it
+	lifeFreezes   = "freezes" // exec is suspended, perhaps for longer than the TTL of its lock
 	valueIsSet    = "set"
 	valueIsStored = "stored" // the write has returned
 	rolloutPasses = "passes"
@@ -123,6 +124,8 @@ type fleetJudge struct {
 // lifeRecord is what the judge knows about one run of exec.
 type lifeRecord struct {
 	isHit bool
+	// mayHaveLostTurn is set after a freeze. It must still prove each value before rollout passes.
+	mayHaveLostTurn bool
 	// mayStartWith has the values that were stored since its launch.
 	mayStartWith []string
 	// value is that of its latest server, or empty before the first.
@@ -153,6 +156,9 @@ func (j *fleetJudge) step(e fleetEvent) error {
 	case lifeIsHit:
 		l.isHit = true
 		j.triesLeft++ // the next holder of the lock tries it
+	case lifeFreezes:
+		l.mayHaveLostTurn = true
+		j.triesLeft++
 	case valueIsSet:
 		j.stored = append(j.stored, e.Value)
 		if isBadValue(e.Value) {
@@ -205,12 +211,13 @@ func (j *fleetJudge) start(l *lifeRecord, e fleetEvent) error {
 func (j *fleetJudge) stop(l *lifeRecord, e fleetEvent) error {
 	l.isServing = false
 	l.proofFrom = e.At
-	if l.isHit || isBadValue(e.Value) {
+	if l.isHit || l.mayHaveLostTurn || isBadValue(e.Value) {
 		return nil
 	}
 	l.hasRestarted = true
 	for n, other := range j.lives {
-		if other != l && other.hasRestarted && !other.isHit && !j.isProved(other, e.At) {
+		needsProof := other.hasRestarted && !other.isHit && !other.mayHaveLostTurn
+		if other != l && needsProof && !j.isProved(other, e.At) {
 			return fmt.Errorf("a server is stopped during the turn of life %d", n)
 		}
 	}
@@ -250,6 +257,8 @@ func TestFleetJudge(t *testing.T) {
 		good + "9 stops 1 b, 9 starts 1 b":             "with the same value",
 		good + "7 launch 3, 7 starts 3 a":              "starts with another value",
 		good + "7 overlaps 1 b":                        "at once",
+		good + "7 freezes 1, 7 stops 2 a":              "<nil>",
+		good + "7 freezes 2, 9 passes":                 "passes before life 2",
 		bad + "9 passes":                               "passes a bad value",
 		bad + "9 stops 2 a, 9 starts 2 fatal":          "tried again",
 		bad + "7 hit 1, 7 stops 2 a, 7 starts 2 fatal": "<nil>",

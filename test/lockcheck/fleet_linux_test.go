@@ -63,10 +63,11 @@ var fleetFaults = map[string]func(*fleet){
 	"holder stopped": func(f *fleet) { f.hit(f.lastStarted(), syscall.SIGTERM) },
 	"new instance":   func(f *fleet) { f.add() },
 	"exec frozen": func(f *fleet) {
-		p := f.anyInstance().exec
-		f.must(p.Signal(syscall.SIGSTOP))
+		in := f.anyInstance()
+		f.record(fleetEvent{Kind: lifeFreezes, Life: in.life})
+		f.must(in.exec.Signal(syscall.SIGSTOP))
 		f.pauseUpTo(15 * time.Second)
-		f.must(p.Signal(syscall.SIGCONT))
+		f.must(in.exec.Signal(syscall.SIGCONT))
 	},
 	restartOfAll: func(f *fleet) {
 		for _, in := range f.instances {
