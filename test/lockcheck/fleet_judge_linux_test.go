@@ -64,8 +64,8 @@ func isBadValue(v string) bool {
 	return strings.HasPrefix(v, fatalValue) || strings.HasPrefix(v, sickValue)
 }
 
-// fleetServer is the program that TestFleet runs under exec. It is in Perl, which starts within a
-// short --settle even on a busy machine. It locks a file for as long as it lives.
+// fleetServer is the program that TestFleet runs under exec. It is in Perl, which starts much
+// faster than this binary. It locks a file for as long as it lives.
 const fleetServer = `
 	my ($log, $lock, $host, $port, $life) = @ARGV;
 	sub record {
@@ -108,7 +108,6 @@ func lockFile(path string) (*os.File, error) {
 }
 
 // fleetJudge checks the promises of docs/config.md. It knows nothing of exec's lock and reports.
-// It demands only minimum times, so a slow machine can't mislead it.
 type fleetJudge struct {
 	settle   time.Duration
 	hasCheck bool

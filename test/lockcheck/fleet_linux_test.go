@@ -25,9 +25,10 @@ import (
 
 const (
 	fleetRounds = 200
-	// fleetsAtOnce is the number of parallel rounds. A round mostly waits.
-	fleetsAtOnce = 12
-	// fleetSettle is short, but a server starts within it even on a busy machine.
+	// fleetsAtOnce is the number of parallel rounds. More would keep two cores too busy.
+	fleetsAtOnce = 6
+	// fleetSettle must suffice for a server to start, and to fail. A machine that stalls for longer
+	// fails the round.
 	fleetSettle = 2 * time.Second
 	// fleetLimit bounds every wait. Only a hang exceeds it.
 	fleetLimit = 3 * time.Minute
