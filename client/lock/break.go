@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
@@ -75,20 +74,9 @@ func endKeptSession(ctx context.Context, st session.Store, e line.Entry, t *clie
 	if err != nil {
 		return err
 	}
-	if identityOf(entry) == identityOf(f) {
+	if recipe.SameIdentity(entry.Author, f.Author) {
 		t.If = append(t.If, client.Unchanged(f.Path, f.Rev))
 		t.Do = append(t.Do, client.DelOp(f.Path))
 	}
 	return nil
-}
-
-// address matches the author of a caller without a key, which changes with each connection.
-var address = regexp.MustCompile(`:\d+$`)
-
-// identityOf returns the identity that has written f, or "" if the caller had none.
-func identityOf(f client.File) string {
-	if address.MatchString(f.Author) {
-		return ""
-	}
-	return f.Author
 }

@@ -31,8 +31,8 @@ func TestRegistryLsReadsEachServiceOnce(t *testing.T) {
 			Stdout: `SERVICE [^\n]*\ndb +h:5432 [^\n]*\nweb +h:80 [^\n]*\n`,
 			Stderr: `[^\n]*readers skip /service/web/b, because the address "h:81 backup" [^\n]*\n`,
 		}.On(t, n)
-		if got := reads.Load(); got != 2 {
-			t.Errorf("got %d reads of two services, want 2", got)
+		if got := reads.Load(); got != 1 {
+			t.Errorf("got %d reads of two services, want 1 for both", got)
 		}
 	})
 }

@@ -49,16 +49,6 @@ const (
 	outageDelay = 10 * time.Second
 	outagePoll  = time.Second
 
-	// ListenEvery is the interval at which ReadOwners reads session files while it
-	// waits for a heartbeat. ListenLimit bounds that wait, and is a little longer
-	// than the heartbeat interval of the default TTL.
-	ListenEvery = 250 * time.Millisecond
-	ListenLimit = 6500 * time.Millisecond
-
 	// progressEvery is the minimum time between updates of a progress line.
 	progressEvery = 200 * time.Millisecond
-
-	// clockSkew is the maximum lead of the store's clock over the local clock. If
-	// the lead is larger, the age of a heartbeat is not used.
-	clockSkew = time.Second
 )

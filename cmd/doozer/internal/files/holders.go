@@ -3,13 +3,12 @@ package files
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/inspect"
 	"github.com/doozer-store/doozer/client/session/line"
-	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
 // heldLocks returns the names of the locks that have the entry of a live holder at or below path.
@@ -32,10 +31,17 @@ func (c *command) heldLocks(ctx context.Context, db *client.Client, path string)
 			}
 		}
 	}
-	owners, _ := cli.ReadOwners(ctx, db, maps.Keys(held))
+	dead, _ := inspect.Read(ctx, db, func(m *inspect.Moment) (map[string]bool, error) {
+		dead := map[string]bool{}
+		for id := range held {
+			owner, _ := m.Owner(ctx, id)
+			dead[id] = owner.Dead
+		}
+		return dead, nil
+	})
 	var names []string
 	for id, locks := range held {
-		if owner := owners[id]; owner == nil || !owner.Dead {
+		if !dead[id] {
 			names = append(names, locks...)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/doozer-store/doozer/client/inspect"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
@@ -65,11 +66,10 @@ func (c *command) whoIsAhead(ctx context.Context, s *session.Session) (string, e
 		return "", nil
 	}
 	first := queue.Entries[0]
-	owners, err := cli.ReadOwners(ctx, s.Store(), slices.Values([]string{first.Session}))
+	o, err := inspect.Describe(ctx, s.Store(), first.Session)
 	if err != nil {
 		return "", err
 	}
-	o := owners[first.Session]
 	text := fmt.Sprintf("token %d", first.Rev)
 	if o.Pid > 0 {
 		text += fmt.Sprintf(", pid %d", o.Pid)

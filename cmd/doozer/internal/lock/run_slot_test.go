@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/client/inspect"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
@@ -188,15 +190,15 @@ func TestRunRows(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.st.Set("/lock/web/e/"+life.ID()+"-1", `{"v":1,"why":"tests"}`)
-		lines, err := line.All(t.Context(), c, "web")
-		if err != nil || len(lines) != 1 {
-			t.Fatal(lines, err)
-		}
-		owners, err := readPlaces(t.Context(), c, lines)
+		m, err := inspect.At(t.Context(), withoutRights{c}, 0, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
-		rows, err := runRows(t.Context(), c, lines[0], owners)
+		locks, err := m.Locks(t.Context(), "web")
+		if err != nil || len(locks) != 1 {
+			t.Fatal(locks, err)
+		}
+		rows, err := runRows(t.Context(), c, locks[0])
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -242,3 +244,8 @@ func TestRunRecount(t *testing.T) {
 		}
 	})
 }
+
+// withoutRights is an inspect.Store for the reads that don't ask for the caller's rights.
+type withoutRights struct{ *fakestore.Client }
+
+func (withoutRights) Rights(context.Context) (*client.Rights, error) { return nil, client.ErrDenied }

@@ -39,10 +39,6 @@ const (
 	defaultClients = 10_000
 	ownFiles       = 500
 
-	// readTries limits how often status reads a group again because it has a new
-	// master.
-	readTries = 3
-
 	// redisTick is the interval at which redis status --watch updates the ages when
 	// nothing else changes.
 	redisTick = time.Second

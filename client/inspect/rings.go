@@ -1,0 +1,75 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/doozer-store/doozer/client/ring"
+)
+
+// Ring is the file of a ring. It lacks the members' shares of the keys, since their table can take
+// seconds to build.
+type Ring struct {
+	Name string    `json:"name"`
+	Rev  int64     `json:"rev"`
+	Time time.Time `json:"time"`
+	// Error is the reason why programs reject the file. The following fields are then empty.
+	Error  string `json:"error,omitempty"`
+	Algo   string `json:"algo,omitempty"`
+	Copies int    `json:"copies,omitempty"`
+	// Members are sorted by name. Size is their number, also if a view omits some.
+	Members []Member `json:"members,omitempty"`
+	Size    int      `json:"size"`
+}
+
+// Member is a member of a ring.
+type Member struct {
+	Name string `json:"name"`
+	// Addr is its address, or the path of the file that has it.
+	Addr   string `json:"addr"`
+	Weight string `json:"weight"`
+	State  string `json:"state"`
+}
+
+// Rings returns the rings, sorted by name.
+func (m *Moment) Rings(ctx context.Context) (list []Ring, err error) {
+	for f, err := range m.Walk(ctx, ring.Dir+"/*") {
+		if err != nil {
+			return nil, err
+		}
+		r := Ring{Name: path.Base(f.Path), Rev: f.Rev, Time: f.Time}
+		if file, err := ring.Decode(f.Value); err != nil {
+			r.Error = err.Error()
+		} else {
+			r.fill(file)
+		}
+		list = append(list, r)
+	}
+	return list, nil
+}
+
+func (r *Ring) fill(f *ring.File) {
+	r.Algo, r.Copies, r.Size = string(f.Algo), f.Copies, len(f.Nodes)
+	for _, name := range slices.Sorted(maps.Keys(f.Nodes)) {
+		s := f.Nodes[name]
+		r.Members = append(r.Members, Member{Name: name, Addr: cmp.Or(s.Addr, s.Ref), Weight: s.Weight.String(), State: string(s.State)})
+	}
+}
+
+func (m *Moment) ringProblems(ctx context.Context) (found []Problem, err error) {
+	rings, err := m.Rings(ctx)
+	for _, r := range rings {
+		if r.Error != "" {
+			found = append(found, Problem{
+				Name: r.Name, Title: "The ring " + r.Name + " is broken", Quote: r.Error,
+				Advice:  "Programs can't use its file. Find the change that broke it, and undo that.",
+				Command: []string{"log", ring.Dir + "/" + r.Name},
+			})
+		}
+	}
+	return found, err
+}
