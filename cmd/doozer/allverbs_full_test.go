@@ -314,7 +314,7 @@ func TestFullStore(t *testing.T) {
 
 // Verbs that tests of several classes exempt.
 const (
-	readingVerbs = "access can, access show, cluster, cluster ready, diff, find, flag get, flag ls, get, log, ls, queue ls, queue peek, queue stats, rev, rollout, stat, whoami"
+	readingVerbs = "access can, access show, cluster, cluster ready, diff, find, flag get, flag ls, get, log, ls, problems, queue ls, queue peek, queue stats, rev, rollout, stat, whoami"
 	localVerbs   = "completion, firedrill, key, redis demo, version"
 	redisVerbs   = "redis agent, redis conf, redis history, redis init, redis pause, redis promote, redis remove, redis resume, redis status, redis switch"
 )

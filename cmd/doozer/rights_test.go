@@ -110,6 +110,7 @@ var uses = []use{
 	{row: "redis status", line: "redis status -g g", part: true, status: cli.StatusError}, // no master
 	{row: "redis status: without --group", line: "redis status", part: true, status: cli.StatusError},
 	{row: "redis switch, redis promote, redis remove", line: "redis switch -g g", part: true, status: cli.StatusCondition},
+	{row: "problems: to check everything", line: "problems", status: cli.StatusCondition}, // the group has no master
 	{row: "backup, archive", line: "backup DIR/backup"},
 	{row: "access, forget", line: "access ls"},
 	{row: "access, forget", line: "forget /ctl/cluster/id"},

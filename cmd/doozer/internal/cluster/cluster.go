@@ -1,5 +1,5 @@
-// Package cluster has the commands about nodes. They are status, cluster, forget, key,
-// whoami, check and version.
+// Package cluster has the commands about nodes. They are status, problems, cluster, forget,
+// key, whoami, check and version.
 package cluster
 
 import (
@@ -28,6 +28,7 @@ func Register(env *cli.Env, root *cobra.Command) {
 	c.addKey(root)
 	c.addCheck(root)
 	c.addStatus(root)
+	c.addProblems(root)
 	c.addCluster(root)
 	c.addForget(root)
 	c.addVersion(root)

@@ -84,16 +84,13 @@ func (c *command) repeat(ctx context.Context, show func(context.Context, *client
 }
 
 func (c *command) status(ctx context.Context, db *client.Client, wide bool) error {
-	c.warnOfOwnCertificate()
-	nodes, err := db.Status(ctx)
+	if warning := c.certificateWarning(); warning != "" {
+		c.Warn(warning + ": renew it")
+	}
+	found, err := c.askNodes(ctx, db)
 	if err != nil {
 		return err
 	}
-	late := slices.ContainsFunc(nodes, func(n client.NodeStatus) bool { return mayBeLate(n, nodes) })
-	if late && newClusters(nodes).err() != nil {
-		nodes = c.askPatiently(ctx, nodes)
-	}
-	found := newClusters(nodes)
 	for _, h := range found {
 		h.wide = wide
 	}
@@ -108,19 +105,33 @@ func (c *command) status(ctx context.Context, db *client.Client, wide bool) erro
 	return found.err()
 }
 
-// warnOfOwnCertificate warns if the certificate of this client expires soon. No node does.
-func (c *command) warnOfOwnCertificate() {
+// askNodes returns the health of the clusters that the nodes of db belong to.
+func (c *command) askNodes(ctx context.Context, db *client.Client) (clusters, error) {
+	nodes, err := db.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	late := slices.ContainsFunc(nodes, func(n client.NodeStatus) bool { return mayBeLate(n, nodes) })
+	if late && newClusters(nodes).err() != nil {
+		nodes = c.askPatiently(ctx, nodes)
+	}
+	return newClusters(nodes), nil
+}
+
+// certificateWarning returns a warning if the certificate of this client expires soon. No node has one.
+func (c *command) certificateWarning() string {
 	path := client.KeyFile(c.URI)
 	if path == "" {
-		return
+		return ""
 	}
 	k, err := keys.Open(path, slog.New(slog.DiscardHandler))
 	if err != nil {
-		return // opening the client reports it
+		return "" // opening the client reports it
 	}
 	if overdue := k.File().Overdue(); overdue != "" {
-		c.Warn(path + ": " + overdue + ": renew it")
+		return path + ": " + overdue
 	}
+	return ""
 }
 
 // patientTimeout is the time that nodes get at a second try, if the command would otherwise
