@@ -170,6 +170,7 @@ func TestMetricsOfBoards(t *testing.T) {
 	known := map[string]bool{
 		"doozer_certificate_expiry_seconds": true, "doozer_requests_total": true, "doozer_request_seconds": true,
 		"doozer_connections_refused_total": true, "doozer_commit_seconds": true,
+		"doozer_problems":            true, // from the second scrape on; TestReferenceOfMetrics has it
 		"doozer_copy_lag_seconds":    true, // of doozer load
 		"doozer_archive_lag_seconds": true, "doozer_archive_backup_ok": true, "doozer_archive_copy_lag_seconds": true,
 	}

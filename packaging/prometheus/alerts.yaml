@@ -100,6 +100,18 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has a warning of the kind {{ $labels.kind }}: see 'doozer status'"}
+      # A program needs a person: a change has stopped, a cron job is overdue, a flag is rejected, and
+      # more. Redis groups have their own alerts if their agents are scraped.
+      - alert: DoozerProblem
+        # All nodes count the same problems, so one alert for each cluster and kind is enough.
+        expr: |
+          max by (job, cluster_id, kind) (
+            (doozer_problems unless (doozer_problems{kind="redis"} and on () up{job="doozer-redis"}))
+              * on (job, instance) group_left (cluster_id) doozer_history_info
+          ) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Problems of the kind {{ $labels.kind }}: {{ $value }}. 'doozer problems' names them, and the first step"}
       # The archiver is down, or can't record changes. It must be in a job named doozer-archive.
       - alert: DoozerArchiveBehind
         expr: doozer_archive_lag_seconds > 60 or up{job="doozer-archive"} == 0

@@ -205,6 +205,27 @@ tests:
       - eval_time: 2m
         alertname: DoozerWarning
 
+  - name: a change stops, a lock holder dies and is swept, and a Redis group has problems
+    interval: 1m
+    input_series:
+      - {series: 'doozer_history_info{job="doozer",instance="a",cluster_id="c1",history="h1"}', values: "1x20"}
+      - {series: 'doozer_history_info{job="doozer",instance="b",cluster_id="c1",history="h1"}', values: "1x20"}
+      - {series: 'doozer_problems{job="doozer",instance="a",kind="rollout"}', values: "2x9 0x10"}
+      - {series: 'doozer_problems{job="doozer",instance="b",kind="rollout"}', values: "2x9 0x10"}
+      - {series: 'doozer_problems{job="doozer",instance="a",kind="lock"}', values: "0x2 1x3 0x14"}
+      - {series: 'doozer_problems{job="doozer",instance="a",kind="redis"}', values: "1x20"}
+      - {series: 'up{job="doozer-redis",instance="r"}', values: "_x10 1x10"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: DoozerProblem}
+      - eval_time: 6m
+        alertname: DoozerProblem
+        exp_alerts:
+          - exp_labels: {severity: warning, job: doozer, cluster_id: c1, kind: rollout}
+            exp_annotations: {summary: "Problems of the kind rollout: 2. 'doozer problems' names them, and the first step"}
+          - exp_labels: {severity: warning, job: doozer, cluster_id: c1, kind: redis}
+            exp_annotations: {summary: "Problems of the kind redis: 1. 'doozer problems' names them, and the first step"}
+      - {eval_time: 11m, alertname: DoozerProblem}
+
   - name: the disk of a node hangs
     interval: 10s
     input_series:

@@ -47,6 +47,14 @@ func (p Permit) Exceptions() string {
 	return strings.Join(texts(p.rule.Except), " ")
 }
 
+// ReadRights returns a text that is not empty, and that differs if callers may read different files.
+func (p Permit) ReadRights() string {
+	if p.level != byRule {
+		return fmt.Sprint(p.level)
+	}
+	return fmt.Sprintf("%q", [][]string{texts(p.rule.Read), texts(p.rule.Write), texts(p.rule.always), texts(p.rule.Except)})
+}
+
 // overlaps reports whether one of globs may match dir or a path below it.
 func overlaps(globs []*store.Glob, dir string) bool {
 	return slices.ContainsFunc(globs, func(g *store.Glob) bool { return within(g.Literal(), dir) || within(dir, g.Literal()) })

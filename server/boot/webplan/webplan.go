@@ -46,9 +46,7 @@ func (p Planner) Plan(ctx context.Context, req httpapi.PlanRequest, w io.Writer)
 	memory := &memory{hold: share.NewHold()}
 	defer memory.release()
 	j := &job{PlanRequest: req, planner: undo.Planner{Timeout: timeout, Live: undo.NoLiveState, MaxLosses: maxLosses}}
-	if req.Undo != 0 {
-		j.out.Revs = fmt.Sprint(req.Undo)
-	}
+	j.out.Revs = tree.Revs(req.Undo).String()
 	var err error
 	if refusal := share.PlanInTurn(ctx, func() { err = p.run(ctx, j, memory) }); refusal != nil {
 		return wire.Status(refusal)
@@ -82,13 +80,13 @@ func (p Planner) run(ctx context.Context, j *job, memory *memory) error {
 	if err != nil {
 		return err
 	}
-	if wanted := max(j.Undo, j.To); wanted > rev {
+	if wanted := slices.Max(append([]int64{j.To}, j.Undo...)); wanted > rev {
 		return fmt.Errorf("rev %d is in the future: the store is only at rev %d", wanted, rev)
 	}
 	j.now = tree.Moment{DB: db, Rev: rev, Reserve: memory.reserve}
 	permit := p.Node.Gate().Permit(ctx)
 	j.mayWrite = func(path string) bool { return permit.Write(path) == nil }
-	if j.Undo != 0 {
+	if j.Undo != nil {
 		return j.undo(ctx)
 	}
 	return j.revert(ctx)
@@ -108,7 +106,7 @@ func (j *job) undo(ctx context.Context) error {
 	if j.Path != "" {
 		opts.Only = []string{j.Path}
 	}
-	u, err := j.planner.Undo(ctx, j.now, tree.Revs{j.Undo}, opts)
+	u, err := j.planner.Undo(ctx, j.now, j.Undo, opts)
 	j.out.Revs = u.Revs.String()
 	if err != nil {
 		return err
