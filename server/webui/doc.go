@@ -11,14 +11,15 @@
 //
 // main.js connects these parts:
 //
-//   - Data: api.js is the client. feed.js has the only watch. collection.js, tree.js
-//     and journal.js keep files, directories and transactions up to date with it.
-//     Views poll for files that it doesn't cover.
+//   - Data: api.js is the client. feed.js has the only watch. tree.js and journal.js keep
+//     directories and transactions up to date with it, and views poll for files that it
+//     doesn't cover. report.js polls for the state of programs, which the node has judged.
 //   - State: place.js keeps the view, the path and the rev in the address.
 //   - Views: overview.js, changes.js, change.js, pane.js, nodes.js, locks.js,
-//     services.js, redis.js and rings.js. entries.js lists a directory in the pane.
-//   - Verdicts: members.js judges nodes, and groups.js Redis groups. attention.js lists
-//     the problems, and verdict.js sums them up. instance.js judges the files of a service.
+//     services.js, redis.js and rings.js. In the pane, entries.js lists a directory,
+//     and rollout.js the programs that use it.
+//   - Verdicts: members.js judges nodes. attention.js draws the problems, and verdict.js
+//     sums them up. The rules for programs are in client/inspect.
 //   - Frame: side.js, time.js, navigation.js and account.js surround the views.
 //     rights.js decides which buttons the user gets.
 //   - Names: etcd.js decodes the keys and callers of the etcd port, paths.js shows
@@ -50,6 +51,6 @@
 // # Types
 //
 // make js-lint checks the JSDoc types of all modules with TypeScript in strict mode. types/
-// declares the data of the HTTP API and the JSON that programs store. It is not embedded.
+// declares the data of the HTTP API and the values of client/inspect. It is not embedded.
 // Where the checker can't prove a type, use the functions of narrow.js instead of a cast.
 package webui

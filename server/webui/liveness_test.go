@@ -1,6 +1,7 @@
 package webui_test
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/lock"
+	"github.com/doozer-store/doozer/client/queue"
 	"github.com/doozer-store/doozer/client/registry"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
@@ -73,7 +75,7 @@ func (m *team) unwatchedLocks() {
 	m.lacks(".card", "db")
 }
 
-// stalledWatch withholds all changes from the page, so that a holder's last heartbeat gets old.
+// stalledWatch withholds all changes from the page for longer than a holder's TTL.
 func (m *team) stalledWatch() {
 	_, err := lock.Acquire(m.t.Context(), m.session(session.TTL(3*time.Second), session.Who("migrate.sh")), "db")
 	m.check(err)
@@ -83,7 +85,7 @@ func (m *team) stalledWatch() {
 			if r.URL.Path == "/v1/watch" {
 				r.URL.RawQuery = strings.Replace(r.URL.RawQuery, "glob=%2F**", "glob=%2Fnone", 1)
 			}
-			if r.URL.Query().Get("glob") == "/session/*" {
+			if r.URL.Path == "/v1/view" {
 				lists.Add(1)
 			}
 			node.ServeHTTP(rw, r)
@@ -95,24 +97,9 @@ func (m *team) stalledWatch() {
 	m.shows(".card", "migrate.sh")
 	m.withoutDeaths(func() {
 		before := lists.Load()
-		poll.Until(m.t, "the page has read the sessions again", func() bool { return lists.Load() > before })
+		poll.Until(m.t, "the page has asked for 5 s", func() bool { return lists.Load() > before+8 })
 		m.shows(".card", "migrate.sh")
 	})
-}
-
-// lateHeartbeat delivers an old heartbeat after the page has read a newer one.
-func (w *world) lateHeartbeat() {
-	rev := w.set("/session/late", `{"v":1,"ttl_ms":3600000}`)
-	var state string
-	w.call("lines", fmt.Sprintf(`import('/page/collection.js').then(async ({ Collection }) => {
-		const sessions = new Collection('/session/*')
-		await sessions.load()
-		sessions.note({ ...sessions.files.get('/session/late'), rev: %d, time: '2020-01-01T00:00:00Z' })
-		return m.ownerOf(sessions, 'late', 0).state
-	})`, rev-1), &state)
-	if state != "alive" {
-		w.t.Errorf("the session is %s, want alive", state)
-	}
 }
 
 // changedRule changes, removes and restores the rule of an open page.
@@ -174,15 +161,135 @@ func (m *team) serviceSecrets() {
 	m.set("/flag/db-password", "hunter2")
 	m.set("/flag/db", "pg://shop:hunter2@db1")
 	m.set("/flag/workers", "12")
-	m.set("/flag-seen/shop/a", `{"flags":["db-password"],"bad":{"db-password":"hunter2 is too short"}}`)
+	m.set("/flag/max-tokens", "4096")
+	m.set("/flag/api-tokens", "hunter2")
+	s := m.session()
+	m.set("/flag-seen/shop/"+s.ID()+"-1", `{"v":1,"rev":9999,"flags":["db-password"],"bad":{"db-password":"hunter2 is too short"}}`)
+	_, err := lock.Acquire(m.t.Context(), s, "db", lock.Why("PGPASSWORD=hunter2"))
+	m.check(err)
+	q, err := queue.Open(m.db, "password-reset")
+	m.check(err)
+	_, err = q.Put(m.t.Context(), nil)
+	m.check(err)
+	job, err := q.BuryAfter(1, 0).Reserve(m.t.Context(), s)
+	m.check(err)
+	m.check(job.Fail(m.t.Context(), 0, "no paper"))
 	m.set("/once/rotate", `{"v":1,"due":"2026-01-01T00:00:00Z","host":"h","error":"can't set password hunter2","output":"new token:\nhunter2"}`)
 	m.set("/once/mint", `{"v":1,"due":"2026-01-01T00:00:00Z","host":"h","output":"new token:\nhunter2"}`)
 	m.set("/service/db/a", `{"v":1,"addr":"pg://shop:hunter2@db1","meta":{"token":"hunter2","zone":"a"}}`)
 	m.goTo("/")
-	m.shows(".problem", "The cron job rotate failed")
-	m.lacks(".problems", "hunter2")
-	m.click(".views a", "Services")
-	m.shows("tr", "db-passwordvalue hidden", "workers12", "zone=a", "mint", "Programs reject")
-	m.lacks("#main", "hunter2")
-	m.screenshots("secrets")
+	for _, view := range [][]string{
+		{"Overview", "The cron job rotate failed", "reject the value of the flag db-password", "no paper"},
+		{"Locks", "text hidden"},
+		{"Services", "zone=a"},
+		{"Jobs", "mint", "no paper"},
+		{"Flags", "db-passwordvalue hidden", "workers12", "max-tokens4096", "Programs reject"},
+	} {
+		m.click(".views a", view[0])
+		m.shows("#main", view[1:]...)
+		m.lacks("#main :is(.problems, .card, table)", "hunter2")
+		m.screenshots("secrets-" + view[0])
+	}
+}
+
+// hiddenTab checks that a hidden page asks for nothing.
+func (w *world) hiddenTab() {
+	w.open(w.url + "#locks")
+	w.shows(".empty", "Nothing is locked")
+	const setHidden = `Object.defineProperty(document, 'hidden', { value: %t, configurable: true })
+		document.dispatchEvent(new Event('visibilitychange'))`
+	w.do(fmt.Sprintf(setHidden, true))
+	var requests int
+	w.check(w.eval(`(async () => {
+		const wait = (ms) => new Promise((done) => setTimeout(done, ms))
+		const send = fetch
+		let requests = 0
+		window.fetch = (url, options) => (requests += url.startsWith('v1/view'), send(url, options))
+		await wait(2000)
+		return requests
+	})()`, &requests))
+	if requests > 0 {
+		w.t.Errorf("a hidden page has asked %d times", requests)
+	}
+	_, err := lock.Acquire(w.t.Context(), w.session(), "db")
+	w.check(err)
+	w.do(fmt.Sprintf(setHidden, false))
+	w.shows(".card", "db")
+}
+
+// quickReleases checks that programs that come and go raise no alarm.
+func (m *team) quickReleases() {
+	m.useRule("ops", "read /app/**\nread /lock/**\nread /session/**", "/app")
+	var answers atomic.Int32
+	m.url = m.proxy(func(node http.Handler) http.Handler {
+		return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+			r.SetBasicAuth("", "ops")
+			node.ServeHTTP(rw, r)
+			if r.URL.Path == "/v1/view" {
+				answers.Add(1)
+			}
+		})
+	}) + "/"
+	m.goTo("/")
+	m.shows(".verdict", "No problems found")
+	m.withoutDeaths(func() {
+		before := answers.Load()
+		poll.Until(m.t, "the page has got five views", func() bool {
+			for range 25 {
+				s := m.session()
+				_, err := lock.Acquire(m.t.Context(), s, "job")
+				m.check(errors.Join(err, s.Close()))
+			}
+			return answers.Load() > before+5
+		})
+	})
+}
+
+// uncheckedParts checks that a narrow token is told what was not checked, and sees nothing green.
+func (m *team) uncheckedParts() {
+	m.writeGroup("ended", func(*redisGroup) {})
+	m.useRule("redis", "read /redis/**", "/redis")
+	m.goTo("/")
+	m.shows(".verdict", "Not fully checked: rollouts, Redis groups, cron jobs, queues, flags, rings, locks")
+	m.goTo("redis")
+	m.shows(".card .tag", "not checked", "master")
+	m.expectTexts("#main .good", "")
+	m.screenshots("unchecked")
+	m.goTo("jobs")
+	m.shows("#main .note", "may not read everything")
+	m.expectTexts("#main :is(h2, .note.bad)", "")
+
+	m.useRule("locks", "read /lock/**\nread /session/**", "/lock")
+	m.goTo("/")
+	m.shows(".verdict", "Not fully checked: Redis groups, cron jobs, queues, flags, rings.")
+	m.shows(".none", "People have changed nothing in /lock")
+}
+
+// reloadWithoutMajority checks that the first reads don't wait for a majority that the node lacks. The
+// proxy never answers those.
+func (m *team) reloadWithoutMajority() {
+	m = newTeam(m.browser, doozertest.Options{Nodes: 3, Keys: true})
+	m.members[1].Stop()
+	m.members[2].Stop()
+	var waiting atomic.Int32
+	m.url = m.proxy(func(node http.Handler) http.Handler {
+		return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+			if (r.URL.Path == "/v1/list" || r.URL.Path == "/v1/log") && !r.URL.Query().Has("local") && !r.URL.Query().Has("rev") {
+				waiting.Add(1)
+				defer waiting.Add(-1)
+				<-r.Context().Done()
+				return
+			}
+			node.ServeHTTP(rw, r)
+		})
+	}) + "/"
+	m.useToken("ann", "/")
+	m.goTo("/")
+	m.shows(".problem", "This node knows no leader")
+	m.shows(".tree .row", "app")
+	m.shows(".change", "config.yaml")
+	if n := waiting.Load(); n > 0 {
+		m.t.Errorf("%d reads still wait for a majority", n)
+	}
+	m.screenshots("alone")
 }

@@ -1,10 +1,7 @@
 package webui_test
 
 import (
-	"encoding/json"
-	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -20,14 +17,12 @@ func (w *world) modules() {
 	w.until("location.pathname === '/livez'")
 	w.globs()
 	w.livestate()
-	w.instances()
 	w.etcdFormat()
 	w.merges()
 	w.summaries()
 	w.times()
 	w.verdicts()
 	w.members()
-	w.lateHeartbeat()
 }
 
 // call evaluates an expression in which m is the module with the given name.
@@ -90,42 +85,6 @@ func (w *world) livestate() {
 			if want := livestate.KindOf(path, []byte(value)); got != want.String() {
 				w.t.Errorf("%s = %q, want %q", call, got, want)
 			}
-		}
-	}
-}
-
-// instances checks that the page lists and skips the same files as the registry.
-func (w *world) instances() {
-	var cases struct {
-		Listed, Other []string          // values of files
-		Skipped       map[string]string // a part of the reason, by value
-		Plain, Markup []string          // addresses
-	}
-	for _, name := range []string{"files.json", "addresses.json"} {
-		text, err := os.ReadFile("../../client/registry/testdata/" + name)
-		if err := errors.Join(err, json.Unmarshal(text, &cases)); err != nil {
-			w.t.Fatal(err)
-		}
-	}
-	want := cases.Skipped
-	for _, value := range cases.Listed {
-		want[value] = "listed"
-	}
-	for _, value := range cases.Other {
-		want[value] = "no instance"
-	}
-	for _, addr := range cases.Plain {
-		want[`{"v":1,"addr":`+quote(addr)+"}"] = "listed"
-	}
-	for _, addr := range cases.Markup {
-		want[`{"v":1,"addr":`+quote(addr)+"}"] = "address"
-	}
-	const verdict = "(m.instanceOf(new TextEncoder().encode(%s)) ?? { problem: 'no instance' }).problem ?? 'listed'"
-	for value, part := range want {
-		var got string
-		w.call("instance", fmt.Sprintf(verdict, quote(value)), &got)
-		if !strings.Contains(got, part) {
-			w.t.Errorf("the instance %q: got %q, want %q", value, got, part)
 		}
 	}
 }

@@ -52,16 +52,17 @@ func (w *world) redisVerdicts() {
 	w.set("/redis/mine/conf", "maxmemory 1gb") // not a group
 	w.set("/redis/cache/conf", string(failover.NewConf(2).Encode()))
 	w.open(w.url)
-	w.shows(".problem", "cache has no master", "lacks 2 servers")
+	w.shows(".problem", "cache has no master")
 	for _, row := range []struct {
 		change func(*redisGroup)
 		want   string
 	}{
 		{func(g *redisGroup) { g.stats[0].Warning = "no fence" }, "a: no fence"},
 		{func(g *redisGroup) { g.stats[0].Gate = "closed" }, "rejects writes"},
-		{func(g *redisGroup) { g.nodes[0].Session = "ended" }, "lost the agent of its master"},
-		{func(g *redisGroup) { g.nodes[1].Session = "ended" }, "b: its agent sends no heartbeats"},
-		{func(g *redisGroup) { g.stats[1].NoMaster = true }, "can’t reach its master"},
+		{func(g *redisGroup) { g.nodes[0].Session, g.register.Session = "ended", "ended" }, "lost the agent of its master"},
+		{func(g *redisGroup) { g.nodes[1].Session = "ended" }, "b: its agent is dead"},
+		{func(g *redisGroup) { g.conf.Nodes = 4 }, "lacks 2 servers"},
+		{func(g *redisGroup) { g.stats[1].NoMaster = true }, "b can't reach a"},
 		{func(g *redisGroup) { g.stats[1].Link = "down" }, "b: its link"},
 		{func(g *redisGroup) { g.stats[1].Role = failover.RoleDown }, "b: its Redis is down"},
 		{func(g *redisGroup) { g.stats[1].Note = "<b>full</b>" }, "b: <b>full</b>"},
@@ -79,11 +80,11 @@ func (w *world) redisVerdicts() {
 	w.set("/redis/cache/stat/c", string(failover.Stat{Session: id, Note: "can't join"}.Encode()))
 	w.set("/redis/cache/hist/5", string(failover.Hist{To: "a", Ended: 1, AcceptedLoss: true}.Encode()))
 	w.txn("", client.DelOp("/redis/cache/conf"))
-	w.shows(".problem", "c: can't join", "settings were deleted")
+	w.shows(".problem", "c waits: can't join", "no settings")
 	w.screenshots("redis-1")
-	w.click(".problem a", "Show the group")
+	w.click(".problem a", "Show")
 	w.shows(".cluster header", "1 Redis group", "1 needs attention")
-	w.shows(".card", "can't join", "settings were deleted", "lost writes")
+	w.shows(".card", "can't join", "no settings", "lost writes")
 	w.screenshots("redis-2")
 }
 
@@ -92,7 +93,7 @@ func (w *world) failedChecks() {
 	var broken atomic.Bool
 	w.open(w.proxy(func(node http.Handler) http.Handler {
 		return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
-			if broken.Load() && strings.Contains(r.URL.String(), "redis") {
+			if broken.Load() && r.URL.Path == "/v1/view" {
 				http.Error(rw, "broken", http.StatusBadGateway)
 				return
 			}
@@ -109,32 +110,26 @@ func (w *world) failedChecks() {
 
 // verdicts checks that the page says "All is well" only if it has checked everything.
 func (w *world) verdicts() {
-	const inDirectory = "// the page shows only /app"
-	defer w.do("sessionStorage.clear()")
 	for _, row := range []struct{ change, want string }{
 		{"", "All is well"},
 		{"files.ready = false", "Checking …"},
 		{"feed.state = 'connecting'", "Checking …"},
 		{"feed.state = 'lost'", "Some checks failed"},
-		{"files.cut = true", "Some checks failed"},
+		{"files.data.unchecked = [{ kind: 'lock', reason: 'too many' }]", "Some checks failed"},
+		{"files.age = 9000", "Some checks failed"},
 		{"files.error = { message: 'timeout' }", "Some checks failed"},
 		{"members.push({ id: 2, connected: true, match: 0 })", "Some checks failed"},
 		{"members.push({ id: 2, connected: true, match: 9 })", "No problems found"},
 		{"files.error = { code: 'DENIED' }", "No problems found"},
 		{"feed.statusError = { code: 'DENIED' }", "No problems found"},
-		{inDirectory, "No problems found"},
+		{"files.data.unchecked = [{ kind: 'lock', denied: true }]", "No problems found"},
 	} {
-		if row.change == inDirectory { // a page reads its directory when it starts
-			w.do("sessionStorage.setItem('doozer.root', '/app')")
-			w.open(w.url + "livez?again")
-			w.until("location.search === '?again'")
-		}
 		var got string
 		w.call("verdict", fmt.Sprintf(`import('/page/feed.js').then(({ feed }) => {
-			const files = { ready: true }, members = [{ id: 1, match: 9 }]
+			const files = { ready: true, data: {} }, members = [{ id: 1, match: 9 }]
 			Object.assign(feed, { state: 'live', statusError: null, status: { id: 1, leader: 1, hash: 'ab', members } })
 			%s
-			return m.verdictOf([], [files]).title
+			return m.verdictOf([], 0, files).title
 		})`, row.change), &got)
 		if got != row.want {
 			w.t.Errorf("after %q: %q, want %q", row.change, got, row.want)

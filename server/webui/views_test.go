@@ -48,7 +48,7 @@ func (w *world) registry() {
 	w.click(".views a", "Services")
 	w.shows("tr", "10.0.0.7:8080", "zone=a")
 	w.set("/service/web/static-1", `{"v":1,"addr":"10.0.0.8:8080","meta":{"weight":2}}`)
-	w.shows("tr", "10.0.0.8:8080 skipped", "Readers skip static-1, because", "web 1 instance")
+	w.shows("tr", "skipped", "Readers skip static-1, because", "web 1 instance")
 }
 
 // services checks that the page understands the files that the real packages write.
@@ -81,11 +81,13 @@ func (w *world) services() {
 
 	w.open(w.url + "#/")
 	w.shows(".problem", "The cron job backup failed", "The queue mail has 1 buried job", "doozer queue kick mail --count 1")
-	w.click(".views a", "Services")
-	w.shows("tr", "mail2001", "no paper", "backupfailed", "disk full", " min", "workers12", "shop 1 program")
+	w.click(".views a", "Jobs")
+	w.shows("tr", "mail2001", "no paper", "backupfailed", "disk full", " min")
+	w.screenshots("jobs")
+	w.click(".views a", "Flags")
+	w.shows("tr", "workers12", "shop 1 program")
 	w.set("/flag/workers", "many")
 	w.shows("tr", "Programs reject this value")
-	w.screenshots("services")
 }
 
 // reader checks that other people's changes don't disturb a reader.
@@ -181,8 +183,8 @@ func (w *world) commands() {
 	w.txn("", client.DelOp("/Lost/file"))
 	w.open(w.url + "#/")
 	w.shows(".change", "deleted /Lost/file")
-	search("CRON", "Services")
-	w.shows("h1", "Services")
+	search("CRON", "Jobs")
+	w.shows("h1", "Jobs")
 	w.find("lost")
 	w.shows(".tree .row", "/Lostdeleted directory")
 	w.press("Enter")

@@ -207,7 +207,7 @@ const keys = [
   ['u', 'Undo what you just did'],
   ['[ ]', 'Previous and next change'],
   ['n', 'Back to now'],
-  ['1 – 7', Object.values(titles).join(', ')],
+  ['1 – 9', Object.values(titles).join(', ')],
 ]
 
 // askUndoLast asks before it takes the offer of the toast, because its key may be a slip.

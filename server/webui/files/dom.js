@@ -110,6 +110,7 @@ function update(old, node) {
     if (old.nodeValue !== node.nodeValue) old.nodeValue = node.nodeValue
     return old
   }
+  if (old.matches('.remedy details[open]')) node.setAttribute('open', '') // the reader has opened it
   for (const name of old.getAttributeNames()) if (!node.hasAttribute(name)) old.removeAttribute(name)
   for (const { name, value } of node.attributes) if (old.getAttribute(name) !== value) set(old, name, value)
   for (const name in listeners.get(old)) Reflect.set(old, name, null)

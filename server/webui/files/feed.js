@@ -51,7 +51,7 @@ function say(state, why = '') {
 }
 
 // visible waits until a hidden tab is shown.
-const visible = () => new Promise((done) => document.addEventListener('visibilitychange', done, { once: true }))
+export const visible = () => new Promise((done) => document.addEventListener('visibilitychange', done, { once: true }))
 
 // follow watches a glob until the page closes. After a broken connection, it resumes
 // after the last event. It also retries after a denial, because rules change.

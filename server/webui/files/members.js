@@ -59,29 +59,22 @@ export function remedy(m, own) {
   const secured = /^[^:]+$/.test(own.identity) // in an open cluster, a caller is known by its address
   const replace = secured
     ? [
+        h('p', null, 'Create a key for a new machine. Run this in the directory with cluster.key:'),
         command(`rm ${file}; doozerd init --add ${word(`${m.name}=NEW_HOST`)}`),
         h('p', null, 'Then copy ', name(`${m.name}.node`), ' to the new machine, and start the node there:'),
         command(`doozerd --node ${file} --data-dir /var/lib/doozer`),
       ]
-    : command(
-        `doozerd --insecure --join ${word(others)} --name ${word(m.name)} --listen NEW_HOST:8046 --data-dir /var/lib/doozer`,
-      )
+    : [
+        h('p', null, 'Run this on a new machine:'),
+        command(
+          `doozerd --insecure --join ${word(others)} --name ${word(m.name)} --listen NEW_HOST:8046 --data-dir /var/lib/doozer`,
+        ),
+      ]
   return h(
     'ol.remedy',
     null,
     h('li', null, h('p', null, 'Start doozerd on ', name(host || m.name), ' again. It catches up by itself.')),
     own.leader > 0 &&
-      h(
-        'li',
-        null,
-        h(
-          'p',
-          null,
-          secured
-            ? 'If the machine is lost, create a key for a new one. Run this in the directory with cluster.key:'
-            : 'If the machine is lost, run this on a new one:',
-        ),
-        replace,
-      ),
+      h('li', null, h('details', null, h('summary', null, 'If the machine is lost, replace it'), replace)),
   )
 }

@@ -20,6 +20,7 @@ import { nearKey, nearKeyNote } from './nearkey.js'
 import { crumbs } from './paths.js'
 import { go, link, place, titles } from './place.js'
 import { mayWrite } from './rights.js'
+import { Rollout } from './rollout.js'
 import { moment } from './time.js'
 import { askBack, askDelete, askRestore } from './undo.js'
 import { Value } from './value.js'
@@ -38,6 +39,7 @@ export class Pane {
   constructor() {
     this.head = h('header')
     this.body = h('div.body')
+    this.rollout = new Rollout()
     this.element = h('section.pane', { 'aria-label': 'Selected', tabindex: -1 }, this.head, this.body)
     /** @type {Shown | null} */
     this.shown = null
@@ -96,6 +98,7 @@ export class Pane {
     this.asked++
     this.use('', () => null)
     fill(this.head)
+    this.rollout.follow('')
     this.shown = null
   }
 
@@ -110,6 +113,8 @@ export class Pane {
     this.shown = shown
     this.drawHead(shown)
     this.drawBody(shown)
+    const mayBeSettings = (shown.file || shown.dir || shown.deleted) && !ofPrograms(shown.path)
+    this.rollout.follow(mayBeSettings && !place.at && !this.edits(shown) ? shown.path : '')
     if (focused && !this.element.contains(document.activeElement)) this.element.focus({ preventScroll: true }) // so that keyboard navigation continues
   }
 
@@ -178,7 +183,9 @@ export class Pane {
       near && nearKeyNote(path, near),
       gapNote(gaps),
       !editing && [
-        file && [about(file), tabs(place.tab === 'history' ? place.tab : '', { '': 'Value', history: 'History' })],
+        file && about(file),
+        this.rollout.element,
+        file && tabs(place.tab === 'history' ? place.tab : '', { '': 'Value', history: 'History' }),
         dir &&
           tabs(dirTab(shown), {
             '': !gaps && 'Files',
