@@ -312,7 +312,7 @@ func (f *fleet) pauseUpTo(d time.Duration) { f.pause(time.Duration(f.rand.Int64N
 // latest returns the last event of an instance's life.
 func (f *fleet) latest(in *fleetInstance) (last fleetEvent) {
 	for _, e := range f.events() {
-		if e.Life == in.life && e.Kind != lifeIsHit {
+		if e.Life == in.life && e.Kind != lifeIsHit && e.Kind != lifeFreezes {
 			last = e
 		}
 	}
