@@ -1,8 +1,10 @@
 package agent
 
 import (
+	"bufio"
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -96,10 +98,40 @@ func TestClientsLeaveBeforeTheMasterIsAsked(t *testing.T) {
 		env:   testEnv(t, replica.Target{Addr: addr}),
 		state: &state{info: info{"min_slaves_good_slaves": "0"}, own: policy.Own{Master: true}},
 	}
-	if err := a.checkMaster(t.Context(), &failover.View{Register: failover.Register{Addr: addr}}); err == nil {
+	if err := a.checkMaster(t.Context(), &failover.View{Epoch: 7, Register: failover.Register{Addr: addr}}); err == nil {
 		t.Error("a server without a role counts as the master")
 	}
 	if got := commands(); slices.Index(got, "CLIENT KILL TYPE NORMAL") != 0 {
 		t.Errorf("the servers got %q, want CLIENT KILL first", got)
+	}
+}
+
+// An old master that can't save its data checks the new one at each retry. That must not disconnect
+// the operator who comes to help.
+func TestClientsStayOnceTheMasterHasAnswered(t *testing.T) {
+	t.Parallel()
+	old, commands := recordCommands(t, func(command string) string { return command })
+	const role = "role:master\r\nmaster_replid:id\r\n"
+	next := serveAll(t, listen(t), func(c io.ReadWriter) {
+		for in := bufio.NewScanner(c); in.Scan(); {
+			switch strings.ToUpper(in.Text()) {
+			case "HELLO", "CLIENT":
+				io.WriteString(c, "-ERR unknown command\r\n")
+			case "INFO":
+				fmt.Fprintf(c, "$%d\r\n%s\r\n", len(role), role)
+			}
+		}
+	})
+	a := &Agent{
+		env:   testEnv(t, replica.Target{Addr: old}),
+		state: &state{info: info{"min_slaves_good_slaves": "0"}, own: policy.Own{Master: true}},
+	}
+	for _, epoch := range []int64{7, 7, 7, 8} {
+		if err := a.checkMaster(t.Context(), &failover.View{Epoch: epoch, Register: failover.Register{Addr: next, ReplID: "id"}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := commands(); strings.Count(strings.Join(got, ","), "CLIENT KILL TYPE NORMAL") != 2 {
+		t.Errorf("the old master got %q, want one disconnection for each epoch", got)
 	}
 }

@@ -201,7 +201,7 @@ func TestClientsLeaveStrandedMaster(t *testing.T) {
 	server := redistest.Start(t)
 	gone, block := forward(t, server.Addr)
 	block()
-	v := &failover.View{Register: failover.Register{State: failover.Running, Addr: gone}}
+	v := &failover.View{Epoch: 7, Register: failover.Register{State: failover.Running, Addr: gone}}
 	gated := info{"min_slaves_good_slaves": "0"}
 	for name, c := range map[string]struct {
 		state *state
