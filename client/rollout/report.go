@@ -24,7 +24,7 @@ const (
 	Waiting  State = "waiting"  // it waits for its turn
 	Starting State = "starting" // its program is trying them
 	Failed   State = "failed"   // they have failed
-	Silent   State = "silent"   // it has missed a change, or its session is silent; only Read sets this
+	Silent   State = "silent"   // it has missed a change or a heartbeat; only Read sets this
 )
 
 // Report is an instance's description of its own state.
