@@ -249,7 +249,7 @@ func TestRealGrace(t *testing.T) {
 		{[]string{"lock", "a"}, 128 + int(syscall.SIGKILL)}, {[]string{"elect", "b"}, 128 + int(syscall.SIGKILL)},
 		{[]string{"run", "--count", "1", "c"}, 0}, {[]string{"once", "--every", "1h", "d"}, 0},
 		{[]string{"registry", "join", "e", "h:1"}, 128 + int(syscall.SIGKILL)},
-		{[]string{"render", os.DevNull, filepath.Join(t.TempDir(), "f")}, 0},
+		{[]string{"render", os.DevNull, filepath.Join(t.TempDir(), "f")}, cli.StatusError}, // its reload has not succeeded
 	} {
 		t.Run(verb.args[0], func(t *testing.T) {
 			t.Parallel()
