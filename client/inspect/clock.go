@@ -48,7 +48,7 @@ func Read[T any](ctx context.Context, st Store, read func(*Moment) (T, error)) (
 	return read(m)
 }
 
-// suspects returns the sessions that were read, and whose state depends on a clock that may be wrong.
+// suspects returns the sessions that were used, and whose state depends on a clock that may be wrong.
 func (m *Moment) suspects() (list []*sessionFile) {
 	var anyFresh, anyAhead bool
 	now := time.Now()
@@ -69,7 +69,7 @@ func (m *Moment) suspects() (list []*sessionFile) {
 	if anyFresh && !anyAhead {
 		return nil
 	}
-	return list
+	return slices.DeleteFunc(list, func(s *sessionFile) bool { return !s.isUsed })
 }
 
 // listen waits for the heartbeats of suspects. It returns the lead of the store's clock over this
@@ -86,19 +86,17 @@ func listen(ctx context.Context, st Store, suspects []*sessionFile) (lead time.D
 		if err := sleep.For(ctx, listenEvery); err != nil {
 			return 0, nil, err
 		}
-		for i, s := range slices.Backward(suspects) {
-			f, err := st.Get(ctx, s.Path)
-			switch {
-			case errors.Is(err, client.ErrNotExist):
-			case err != nil:
-				return 0, nil, err
-			case f.Rev == s.Rev:
-				continue
-			default:
+		latest, err := reread(ctx, st, suspects)
+		if err != nil {
+			return 0, nil, err
+		}
+		suspects = slices.DeleteFunc(suspects, func(s *sessionFile) bool {
+			f, exists := latest[s.Path]
+			if exists && f.Rev != s.Rev {
 				lead = time.Until(f.Time)
 			}
-			suspects = slices.Delete(suspects, i, i+1)
-		}
+			return f.Rev != s.Rev
+		})
 	}
 	unheard = map[string]int64{}
 	for _, s := range suspects {
@@ -107,4 +105,27 @@ func listen(ctx context.Context, st Store, suspects []*sessionFile) (lead time.D
 		}
 	}
 	return lead, unheard, nil
+}
+
+// reread returns the files of those sessions that still exist, by path. For many, it lists all.
+func reread(ctx context.Context, st Store, sessions []*sessionFile) (map[string]client.File, error) {
+	files := map[string]client.File{}
+	if len(sessions) > singleReads {
+		for f, err := range st.Walk(ctx, allSessions, client.NoValues()) {
+			if err != nil {
+				return nil, err
+			}
+			files[f.Path] = f
+		}
+		return files, nil
+	}
+	for _, s := range sessions {
+		switch f, err := st.Get(ctx, s.Path); {
+		case err == nil:
+			files[f.Path] = f
+		case !errors.Is(err, client.ErrNotExist):
+			return nil, err
+		}
+	}
+	return files, nil
 }
