@@ -104,9 +104,13 @@ groups:
       # more. Redis groups have their own alerts if their agents are scraped.
       - alert: DoozerProblem
         # All nodes count the same problems, so one alert for each cluster and kind is enough.
+        # A deployment may wait for a lock that another one keeps, so locks get an hour.
         expr: |
           max by (job, cluster_id, kind) (
-            (doozer_problems unless (doozer_problems{kind="redis"} and on () up{job="doozer-redis"}))
+            (
+              (doozer_problems{kind!="lock"} unless (doozer_problems{kind="redis"} and on () up{job="doozer-redis"}))
+                or min_over_time(doozer_problems{kind="lock"}[1h])
+            )
               * on (job, instance) group_left (cluster_id) doozer_history_info
           ) > 0
         for: 5m

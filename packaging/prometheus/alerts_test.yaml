@@ -226,6 +226,20 @@ tests:
             exp_annotations: {summary: "Problems of the kind redis: 1. 'doozer problems' names them, and the first step"}
       - {eval_time: 11m, alertname: DoozerProblem}
 
+  - name: a deployment waits for another one
+    interval: 1m
+    input_series:
+      - {series: 'doozer_history_info{job="doozer",instance="a",cluster_id="c1",history="h1"}', values: "1x90"}
+      - {series: 'doozer_problems{job="doozer",instance="a",kind="lock"}', values: "0x9 1x69 0x10"}
+    alert_rule_test:
+      - {eval_time: 65m, alertname: DoozerProblem}
+      - eval_time: 78m
+        alertname: DoozerProblem
+        exp_alerts:
+          - exp_labels: {severity: warning, job: doozer, cluster_id: c1, kind: lock}
+            exp_annotations: {summary: "Problems of the kind lock: 1. 'doozer problems' names them, and the first step"}
+      - {eval_time: 81m, alertname: DoozerProblem}
+
   - name: the disk of a node hangs
     interval: 10s
     input_series:
