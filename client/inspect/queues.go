@@ -7,10 +7,14 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
-// Queue is a queue that has jobs.
+// queueLocks begins the name of the lock at which the workers of a queue wait.
+const queueLocks = "queue/"
+
+// Queue is the state of a queue.
 type Queue struct {
 	Name string `json:"name"`
 	// Jobs has the number of jobs in each state.
@@ -19,18 +23,36 @@ type Queue struct {
 	Oldest time.Time `json:"oldest,omitzero"`
 	// Reason is why its last buried job has failed, or empty.
 	Reason string `json:"reason,omitempty"`
+	// Workers is the number of workers that wait for a job. Only Moment.Queue sets it.
+	Workers int `json:"-"`
 
 	lastBuried string // path
 }
 
-// Queues returns the queues, sorted by name.
-func (m *Moment) Queues(ctx context.Context) ([]Queue, error) { return m.queuesWith(ctx, "*") }
+// Queues returns the queues that have jobs, sorted by name.
+func (m *Moment) Queues(ctx context.Context) ([]Queue, error) { return m.queuesWith(ctx, "*", "*") }
 
-// queuesWith is like Queues, but sees only the jobs whose state matches a pattern.
-func (m *Moment) queuesWith(ctx context.Context, state string) (list []Queue, err error) {
-	for f, err := range m.Walk(ctx, livestate.JobDir("*", state)+"/*", client.NoValues()) {
+// Queue returns one queue, which may have no jobs.
+func (m *Moment) Queue(ctx context.Context, name string) (Queue, error) {
+	list, err := m.queuesWith(ctx, name, "*")
+	if err != nil {
+		return Queue{}, err
+	}
+	q := Queue{Name: name}
+	if len(list) > 0 {
+		q = list[0]
+	}
+	workers, _, err := line.ReadOrder(ctx, m, queueLocks+name)
+	q.Workers = len(workers.Entries)
+	return q, err
+}
+
+// queuesWith is like Queues, but sees only the jobs whose queue and state match two patterns. After
+// an error, it returns what it has counted so far.
+func (m *Moment) queuesWith(ctx context.Context, name, state string) (list []Queue, err error) {
+	for f, err := range m.Walk(ctx, livestate.JobDir(name, state)+"/*", client.NoValues()) {
 		if err != nil {
-			return nil, err
+			return list, err
 		}
 		if livestate.KindAt(f.Path) != livestate.Jobs {
 			continue
@@ -53,7 +75,7 @@ func (m *Moment) queuesWith(ctx context.Context, state string) (list []Queue, er
 		}
 		f, err := m.Get(ctx, q.lastBuried)
 		if err != nil {
-			return nil, err
+			return list, err
 		}
 		job, _ := livestate.ParseJob(f.Value) // one without a header has no reason
 		list[i].Reason = job.Reason
@@ -62,7 +84,7 @@ func (m *Moment) queuesWith(ctx context.Context, state string) (list []Queue, er
 }
 
 func (m *Moment) queueProblems(ctx context.Context) (found []Problem, err error) {
-	queues, err := m.queuesWith(ctx, livestate.Buried)
+	queues, err := m.queuesWith(ctx, "*", livestate.Buried)
 	for _, q := range queues {
 		n := q.Jobs[livestate.Buried]
 		found = append(found, Problem{

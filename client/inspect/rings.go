@@ -14,9 +14,10 @@ import (
 // Ring is the file of a ring. It lacks the members' shares of the keys, since their table can take
 // seconds to build.
 type Ring struct {
-	Name string    `json:"name"`
-	Rev  int64     `json:"rev"`
-	Time time.Time `json:"time"`
+	Name   string    `json:"name"`
+	Rev    int64     `json:"rev"`
+	Time   time.Time `json:"time"`
+	Author string    `json:"-"`
 	// Error is the reason why programs reject the file. The following fields are then empty.
 	Error  string `json:"error,omitempty"`
 	Algo   string `json:"algo,omitempty"`
@@ -41,7 +42,7 @@ func (m *Moment) Rings(ctx context.Context) (list []Ring, err error) {
 		if err != nil {
 			return nil, err
 		}
-		r := Ring{Name: path.Base(f.Path), Rev: f.Rev, Time: f.Time}
+		r := Ring{Name: path.Base(f.Path), Rev: f.Rev, Time: f.Time, Author: f.Author}
 		if file, err := ring.Decode(f.Value); err != nil {
 			r.Error = err.Error()
 		} else {

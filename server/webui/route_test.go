@@ -332,3 +332,30 @@ func TestTooManyFiles(t *testing.T) {
 		}
 	})
 }
+
+// More buried jobs than the node reads are still a problem, and hide no other one.
+func TestTooManyJobs(t *testing.T) {
+	onSite(t, doozertest.Options{}, inspect.Page{}, func(s site) {
+		for i := range 31 { // they use up most of what the node reads
+			s.set(fmt.Sprint("/flag/", i), strings.Repeat(" ", 1<<20-1))
+		}
+		s.set("/ring/bad", "{")
+		for i := range 10 {
+			var txn client.Txn
+			for j := range 500 {
+				txn.Do = append(txn.Do, client.SetOp(fmt.Sprintf("/queue/mail/buried/%d-%d", i, j), nil))
+			}
+			if _, err := s.db.Txn(s.t.Context(), txn); err != nil {
+				s.t.Fatal(err)
+			}
+		}
+		if _, body := s.get("", "/v1/view?name=overview"); !strings.Contains(body, `{"kind":"queue","reason":"too many files`) {
+			s.t.Errorf("the overview: %.500s", body)
+		}
+		s.problemCounts()
+		synctest.Wait()
+		if got, want := s.problemCounts(), "flag=0 job=0 lock=0 queue=1 redis=0 ring=1 rollout=0"; got != want {
+			s.t.Errorf("the metric is %s, want %s", got, want)
+		}
+	})
+}

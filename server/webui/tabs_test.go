@@ -29,6 +29,7 @@ func TestCostOfTabs(t *testing.T) {
 	need.Linux(t, "the memory of a process")
 	for _, locks := range []int{500, 5000} {
 		t.Run(fmt.Sprint(locks), func(t *testing.T) {
+			t.Setenv("GOMEMLIMIT", "512MiB") // for the node, which derives its limits from it
 			c := testbed.Start(t, testbed.Options{Binary: programs.Doozerd(t), Nodes: 1, Keys: true})
 			lost := holdLocks(t, c.Client(), locks)
 			n := c.Nodes()[0]

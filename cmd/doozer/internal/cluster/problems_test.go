@@ -58,7 +58,7 @@ func TestProblemsOfNodes(t *testing.T) {
 		synctest.Sleep(5 * time.Second)
 		clitest.Step{
 			Line: "problems", Status: cli.StatusCondition, Stdout: `node: The cluster may not serve requests\n  no majority .*`,
-			Stderr: `.*could not check all of rollout, redis, job, queue, flag, ring, lock: no majority.*`,
+			Stderr: `.*could not check all of rollout, redis, job, flag, ring, lock, queue: no majority.*`,
 		}.On(t, n)
 	})
 }
@@ -73,7 +73,7 @@ func TestProblemsWithNarrowRights(t *testing.T) {
 		n.Write(t, "/lock/other/db"+orphan, `{"v":1}`)
 		clitest.Step{
 			Line: "-a team.key problems", Status: cli.StatusError,
-			Stderr: `.*found no problem, but could not check all of redis, job, queue, flag, ring, lock: .*denied.*`,
+			Stderr: `.*found no problem, but could not check all of redis, job, flag, ring, lock, queue: .*denied.*`,
 		}.On(t, n)
 		clitest.Step{Line: "-a most.key problems", Status: cli.StatusError, Stderr: `.*could not check all of lock: .*exception /lock/other\n`}.On(t, n)
 

@@ -42,6 +42,16 @@ func TestCompleteRing(t *testing.T) {
 	}
 }
 
+func TestListNamesBrokenRings(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		clitest.Step{Line: "ring"}.On(t, n)
+		clitest.Step{Line: "ring good new", Stdout: ".*", Stderr: ".*"}.On(t, n)
+		n.Write(t, "/ring/bad", "{")
+		clitest.Step{Line: "ring", Stdout: `bad +rev 12 [^\n]*\ngood +rev 11 [^\n]*\n`, Stderr: `[^\n]*bad is broken: [^\n]*\n`}.On(t, n)
+		clitest.Step{Line: "ring -o json", Stdout: `\{"name":"bad","rev":12,"error":".*"\}\n\{"name":"good","rev":11\}\n`, Stderr: ".*"}.On(t, n)
+	})
+}
+
 // TestRingWords compares methods that assign words to servers. The first letters of
 // the generated words are about as frequent as in English. Assignment by first
 // letter is uneven; hashes and the ring are even. Adding a server moves most words

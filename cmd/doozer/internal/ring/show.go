@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/inspect"
 	"github.com/doozer-store/doozer/client/ring"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
@@ -67,22 +68,22 @@ func readRing(ctx context.Context, db *client.Client, name string) (stored *ring
 	return stored, r, err
 }
 
-// ringList prints all rings.
+// ringList prints all rings, and warns of the broken ones.
 func (c *command) ringList(ctx context.Context, db *client.Client) error {
-	entries, err := db.List(ctx, ring.Dir)
-	if err != nil && !errors.Is(err, client.ErrNotExist) {
+	rings, err := inspect.Read(ctx, db, func(m *inspect.Moment) ([]inspect.Ring, error) { return m.Rings(ctx) })
+	if err != nil {
 		return err
 	}
 	t := c.NewList("", ">", "", "")
-	for _, e := range entries {
-		if e.IsDir {
-			continue
+	for _, r := range rings {
+		if r.Error != "" {
+			c.Warn(cli.Plain(r.Name) + " is broken: " + cli.Plain(r.Error))
 		}
-		name := cli.NameOf(e)
 		err := t.Add(struct {
-			Name string `json:"name"`
-			Rev  int64  `json:"rev"`
-		}{name, e.Rev}, cli.Plain(name), "rev "+strconv.FormatInt(e.Rev, 10), c.Stamp(e.Time), cli.Plain(e.Author))
+			Name  string `json:"name"`
+			Rev   int64  `json:"rev"`
+			Error string `json:"error,omitempty"`
+		}{r.Name, r.Rev, r.Error}, cli.Plain(r.Name), "rev "+strconv.FormatInt(r.Rev, 10), c.Stamp(r.Time), cli.Plain(r.Author))
 		if err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/flags"
+	"github.com/doozer-store/doozer/client/inspect"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
@@ -26,6 +27,7 @@ type flagJSON struct {
 	Time   string `json:"time"`
 	Author string `json:"author"`
 	cli.ValueJSON
+	Refusal string `json:"refusal,omitempty"` // only in a list
 }
 
 func (c *command) addFlag(root *cobra.Command) {
@@ -216,28 +218,37 @@ their default values.`,
 
 func (c *command) addFlagLs(root *cobra.Command) {
 	c.Add(root, cli.Verb{
-		Use:      "ls",
-		Short:    "List all flags",
-		Long:     `Ls lists all flags that have a value in the store.`,
+		Use:   "ls",
+		Short: "List all flags",
+		Long: `Ls lists all flags that have a value in the store. If your key may read
+everything, it also warns of values that programs reject.`,
 		Examples: []string{"doozer flag ls"},
 		Args:     cli.Args(),
 		Exit:     "  0   done, even if the list is empty\n  2   any other error\n  64  usage",
 		Run: func(ctx context.Context, _ *cobra.Command, _ []string) error {
-			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
-				l := c.NewList("NAME", "VALUE", "SINCE", "AUTHOR")
-				for f, err := range db.Walk(ctx, flags.Dir+"/*") {
-					if err != nil {
-						return err
-					}
-					j := flagOf(f)
-					if err := l.Add(j, cli.Plain(j.Name), cli.Cell(string(f.Value)), c.Stamp(f.Time), cli.Cell(f.Author)); err != nil {
-						return err
-					}
-				}
-				return l.Flush()
-			})
+			return c.WithClient(ctx, c.listFlags)
 		},
 	})
+}
+
+// listFlags prints all flags, and warns of the values that programs reject.
+func (c *command) listFlags(ctx context.Context, db *client.Client) error {
+	list, err := inspect.Read(ctx, db, func(m *inspect.Moment) ([]inspect.Flag, error) { return m.ReadableFlags(ctx) })
+	if err != nil {
+		return err
+	}
+	l := c.NewList("NAME", "VALUE", "SINCE", "AUTHOR")
+	for _, f := range list {
+		j := flagOf(f.File)
+		j.Refusal = f.Refusal
+		if f.Refusal != "" {
+			c.Warn("programs reject the value of " + cli.Plain(f.Name) + ": " + cli.Plain(f.Refusal))
+		}
+		if err := l.Add(j, cli.Plain(f.Name), cli.Cell(string(f.File.Value)), c.Stamp(f.Time), cli.Cell(f.Author)); err != nil {
+			return err
+		}
+	}
+	return l.Flush()
 }
 
 func flagOf(f client.File) flagJSON {

@@ -11,9 +11,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/inspect"
 	"github.com/doozer-store/doozer/client/queue"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/internal/format/duration"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
 // exitPeek describes the exit statuses of peek.
@@ -336,21 +338,32 @@ waiting workers.`,
 		Args:     cli.Args("NAME"),
 		Exit:     cli.ExitPlain,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
-			return c.withQueue(ctx, args[0], func(ctx context.Context, q *queue.Queue) error {
-				s, err := q.Stats(ctx)
-				if err != nil {
-					return err
-				}
-				text := fmt.Sprintf("ready:    %d\nreserved: %d\ndelayed:  %d\nburied:   %d\nwaiting:  %d",
-					s.Ready, s.Reserved, s.Delayed, s.Buried, s.Waiting)
-				return c.Print(text, struct {
-					Ready    int `json:"ready"`
-					Reserved int `json:"reserved"`
-					Delayed  int `json:"delayed"`
-					Buried   int `json:"buried"`
-					Waiting  int `json:"waiting"`
-				}(s))
-			})
+			c.Subject = args[0]
+			return c.WithClient(ctx, c.printStats)
 		},
 	})
+}
+
+// statsJSON is the output of queue stats -o json.
+type statsJSON struct {
+	Ready    int `json:"ready"`
+	Reserved int `json:"reserved"`
+	Delayed  int `json:"delayed"`
+	Buried   int `json:"buried"`
+	Waiting  int `json:"waiting"`
+}
+
+// printStats prints the counts of the queue c.Subject.
+func (c *command) printStats(ctx context.Context, db *client.Client) error {
+	if _, err := queue.Open(db, c.Subject); err != nil { // it checks the name
+		return usage(err)
+	}
+	q, err := inspect.Read(ctx, db, func(m *inspect.Moment) (inspect.Queue, error) { return m.Queue(ctx, c.Subject) })
+	if err != nil {
+		return err
+	}
+	s := statsJSON{q.Jobs[livestate.Ready], q.Jobs[livestate.Reserved], q.Jobs[livestate.Delayed], q.Jobs[livestate.Buried], q.Workers}
+	text := fmt.Sprintf("ready:    %d\nreserved: %d\ndelayed:  %d\nburied:   %d\nwaiting:  %d",
+		s.Ready, s.Reserved, s.Delayed, s.Buried, s.Waiting)
+	return c.Print(text, s)
 }

@@ -196,6 +196,8 @@ func TestRealFlag(t *testing.T) {
 	})
 	clitest.Step{Line: "flag rm on --wait web", Stdout: `\d+\n`}.Check(t, program, c.URI())
 	clitest.Step{Line: "flag set on maybe --wait web", Status: 2, Stderr: `.*value refused by .*: "maybe" is neither on nor off\n`}.Check(t, program, c.URI())
+	clitest.Step{Line: "flag ls", Stdout: `NAME .*\non +maybe .*`, Stderr: `.*programs reject the value of on: .*neither on nor off\n`}.Check(t, program, c.URI())
+	clitest.Step{Line: "flag ls -o json", Stdout: `\{"name":"on",.*"value":"maybe","refusal":".*\}\n`, Stderr: ".*"}.Check(t, program, c.URI())
 }
 
 // awaitFlagTimeout changes the flag "on" while a program keeps using its earlier value.
