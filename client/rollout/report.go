@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"slices"
@@ -80,6 +81,9 @@ func (p *Publisher) Close() error { return p.s.Close() }
 
 // parseReport returns the content of a session's file. The report is nil unless it is a valid one.
 func parseReport(f client.File) (session.Record, *Report) {
+	if !bytes.Contains(f.Value, []byte(`"note"`)) { // most sessions, which a view need not decode twice
+		return session.Record{}, nil
+	}
 	var n note
 	record, err := session.ParseRecord(f.Value)
 	if err != nil || json.Unmarshal(record.Note, &n) != nil || n.Exec == nil || len(n.Exec.Dirs) == 0 {
