@@ -1,6 +1,10 @@
 package session
 
-import "time"
+import (
+	"time"
+
+	"github.com/doozer-store/doozer/internal/sys/bootclock"
+)
 
 // BootTime is the default clock of a session. It can't be set.
 //
@@ -10,7 +14,7 @@ import "time"
 // On other systems it may stop during sleep. A lost lock then seems to be held for a
 // moment afterwards, and only its token protects against that. On Windows, NetBSD and
 // AIX, it counts from the start of the process.
-func BootTime() time.Duration { return bootTime() }
+func BootTime() time.Duration { return bootclock.Now() }
 
 // inBubble reports whether the caller runs in a testing/synctest bubble, whose time
 // is not the machine's. In a bubble the machine's clock would never reach a

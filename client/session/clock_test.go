@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
 )
 
@@ -46,6 +48,37 @@ func TestBubbleTime(t *testing.T) {
 		<-died
 		c.Heal()
 	})
+}
+
+// Outside a bubble, the machine's alarm ends a span, although no heartbeat returns.
+func TestMachineAlarm(t *testing.T) {
+	t.Parallel()
+	st := &hangingStore{Store: fakestore.New().Client()}
+	s, err := Open(t.Context(), st, TTL(MinTTL))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	_, ctx := span(t, s)
+	st.hang.Lock()
+	defer st.hang.Unlock()
+	select {
+	case <-ctx.Done():
+	case <-time.After(time.Minute):
+		t.Error("the span has outlasted its deadline")
+	}
+}
+
+// hangingStore is a Store whose writes wait while hang is locked.
+type hangingStore struct {
+	Store
+	hang sync.Mutex
+}
+
+func (s *hangingStore) Txn(ctx context.Context, txn client.Txn) (int64, error) {
+	s.hang.Lock()
+	defer s.hang.Unlock()
+	return s.Store.Txn(ctx, txn)
 }
 
 func TestMachineTime(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/sys/bootclock"
 	"github.com/doozer-store/doozer/internal/timing"
 )
 
@@ -18,6 +19,7 @@ type config struct {
 	who       string
 	log       *slog.Logger
 	clock     func() time.Duration
+	newAlarm  func(interval time.Duration) bootclock.Alarm // for clock
 	onBeat    func(id string, deadline time.Duration)
 	pids      []int
 	anonymous bool
@@ -45,7 +47,12 @@ func WithLogger(l *slog.Logger) Option { return func(c *config) { c.log = l } }
 // now returns the time since an arbitrary fixed moment. It must continue while the
 // machine is suspended. The default is BootTime or, in a testing/synctest bubble,
 // the bubble's time.
-func WithClock(now func() time.Duration) Option { return func(c *config) { c.clock = now } }
+func WithClock(now func() time.Duration) Option {
+	return func(c *config) {
+		c.clock = now
+		c.newAlarm = func(interval time.Duration) bootclock.Alarm { return bootclock.NewPollingAlarm(now, interval) }
+	}
+}
 
 // OnBeat calls fn after every acknowledged heartbeat, with the new deadline on the
 // session's clock (see Session.Now). This lets a second process stop the work at
@@ -82,10 +89,10 @@ func Guarded() Option { return func(c *config) { c.guarded = true } }
 func EvenIfFull() Option { return func(c *config) { c.evenFull = true } }
 
 func newConfig(opts []Option) (config, error) {
-	cfg := config{ttl: DefaultTTL, log: slog.New(slog.DiscardHandler), clock: BootTime}
+	cfg := config{ttl: DefaultTTL, log: slog.New(slog.DiscardHandler), clock: BootTime, newAlarm: bootclock.NewAlarm}
 	if inBubble() {
 		began := time.Now()
-		cfg.clock = func() time.Duration { return time.Since(began) }
+		WithClock(func() time.Duration { return time.Since(began) })(&cfg)
 	}
 	for _, o := range opts {
 		o(&cfg)

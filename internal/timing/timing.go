@@ -48,8 +48,8 @@ type Times struct {
 	// Lasts is the time from sending a heartbeat to the deadline that it earns. The
 	// rest of the TTL is the safety margin.
 	Lasts time.Duration
-	// Check is the interval at which the owner compares its clock with the deadline.
-	// A timer is not enough, because timers stop while the machine is suspended.
+	// Check is the interval at which the owner compares its clock with the deadline,
+	// if it has no timer that continues while the machine is suspended.
 	Check time.Duration
 	// Term and Kill are the times before the deadline at which a command gets SIGTERM
 	// and SIGKILL. They are zero without a guard.

@@ -1,7 +1,7 @@
 //go:build dragonfly || freebsd || openbsd || solaris
 
-package session
+package bootclock
 
 import "golang.org/x/sys/unix"
 
-const bootClock = unix.CLOCK_MONOTONIC
+const clockID = unix.CLOCK_MONOTONIC

@@ -1,9 +1,9 @@
 //go:build !unix || aix || netbsd
 
-package session
+package bootclock
 
 import "time"
 
 var processStart = time.Now()
 
-func bootTime() time.Duration { return time.Since(processStart) }
+func now() time.Duration { return time.Since(processStart) }
