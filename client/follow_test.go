@@ -133,7 +133,7 @@ func TestFollowViewsOutlastsDenial(t *testing.T) {
 	})
 }
 
-// Age and Outage report each kind of outage, and its end.
+// Age and Outage report each kind of outage, and its end. AwaitOutage returns when it begins.
 func TestAgeAndOutage(t *testing.T) {
 	crash := func(n int) func(*doozertest.Cluster) {
 		return func(c *doozertest.Cluster) {
@@ -171,9 +171,17 @@ func TestAgeAndOutage(t *testing.T) {
 						}
 					}
 				}
+				awaited := make(chan error, 1)
+				go func() { awaited <- db.AwaitOutage(t.Context()) }()
 				stays("before", nil)
+				if len(awaited) > 0 {
+					t.Fatal("AwaitOutage has returned before the fault:", <-awaited)
+				}
 				tt.fault(a.c)
 				stays("during the fault", tt.want)
+				if tt.want != nil && len(awaited) == 0 {
+					t.Error("AwaitOutage has missed the fault")
+				}
 				a.c.Heal()
 				for _, n := range a.c.Nodes()[:2] {
 					n.Restart()

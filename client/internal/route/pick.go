@@ -67,6 +67,10 @@ func (r *Router) Outage() error {
 	return r.NodeError(&doozerpb.Error{Code: doozerpb.Code_NO_QUORUM, Message: main.node.Addr + " has no contact with a majority"})
 }
 
+// Stepped returns a channel that is closed when the router has next looked at its links. The
+// result of Outage may have changed then.
+func (r *Router) Stepped() <-chan struct{} { return r.stepped.Next() }
+
 // AwaitNode waits until calls have a node, or all nodes have failed.
 func (r *Router) AwaitNode(ctx context.Context) error {
 	return r.wait(ctx, r.Connected, func(failed error) bool { return !mayBeBusy(failed) })

@@ -62,6 +62,8 @@ type Router struct {
 	recheck chan struct{}
 	// finished receives each search when it returns.
 	finished chan *search
+	// stepped is notified after each step.
+	stepped sleep.Broadcast
 
 	mu sync.Mutex
 	// changed is notified when the roles change, or a round of connection attempts fails.
@@ -154,6 +156,7 @@ func (r *Router) run() {
 	for r.ctx.Err() == nil {
 		wake := r.step(ended)
 		ended = nil
+		r.stepped.Notify()
 		select {
 		case ended = <-r.finished:
 		case <-r.recheck:

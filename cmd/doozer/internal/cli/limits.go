@@ -45,7 +45,7 @@ const (
 	waitNoticeDelay = time.Second
 
 	// outageDelay is the time without a node after which a running verb prints the
-	// reason. An election takes much less. Monitor looks every outagePoll.
+	// reason. An election takes much less. During an outage, Monitor looks every outagePoll.
 	outageDelay = 10 * time.Second
 	outagePoll  = time.Second
 

@@ -70,10 +70,11 @@ func (c *Env) monitor(ctx context.Context, db *client.Client) {
 		case errors.Is(err, client.ErrClosed):
 			return
 		case err == nil:
-			served = time.Now()
 			if last != nil {
 				c.EndOutage(storeIsBack)
 			}
+			_ = db.AwaitOutage(ctx) // the next look tells what it is
+			served = time.Now()
 		case isReplaced && !c.outages.verbOutlasts.Load():
 			c.outages.stopVerb(err)
 		case isReplaced && !errors.Is(last, client.ErrReplaced):
