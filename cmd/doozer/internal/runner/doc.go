@@ -12,10 +12,14 @@
 // workers: see server.go. A command that doozer has stopped is never a success: see
 // Exit.Status.
 //
+// While a command runs, both processes sleep until an event or a deadline: see
+// watchdog.isIdle. Their alarms also count a suspension of the machine.
+//
 // # Goroutines
 //
 // One goroutine reads the reports of the guard. It stops when the guard exits, and
 // Guard.Close waits for that. In the guard process, the goroutine of watchdog.run
 // owns all state, starts processes and reaps them. One goroutine reads orders for it,
-// and two copy the command's output if doozer needs its last lines.
+// and two copy the command's output if doozer needs its last lines. On Linux, each
+// alarm has one too.
 package runner

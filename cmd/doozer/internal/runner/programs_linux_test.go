@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -263,33 +264,22 @@ func testNewWorkers(t *testing.T) {
 func TestLostKillsTheRest(t *testing.T) {
 	for _, order := range []string{"Lost", "Stop"} {
 		s := newScript(t, stubborn+awaitSignal)
-		hold := &endingHold{}
-		lost := make(chan struct{})
-		s.Hold = hold
+		ctx, end := context.WithCancel(t.Context())
+		s.Hold = endingHold{ctx}
 		s.TTL = time.Hour
 		if order == "Lost" {
-			s.Lost = lost
+			s.Lost = ctx.Done()
 		} else {
-			s.Stop = lost
+			s.Stop = ctx.Done()
 		}
 		s.Started = func(int) {
 			s.program()
-			hold.ended = true
-			close(lost)
+			end()
 		}
 		if s.run() {
 			t.Errorf("%s: the program has outlived the script", order)
 		}
 	}
-}
-
-type endingHold struct{ ended bool }
-
-func (h *endingHold) Deadline() time.Duration {
-	if h.ended {
-		return 0
-	}
-	return rolling(time.Hour).Deadline()
 }
 
 // A request to reload reaches only the first process, since it would kill a worker.

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"os"
@@ -87,6 +88,7 @@ func TestCommands(t *testing.T) {
 type rolling time.Duration
 
 func (r rolling) Deadline() time.Duration { return session.BootTime() + time.Duration(r) }
+func (rolling) Context() context.Context  { return context.Background() }
 
 // A command whose Hold is lost gets SIGTERM without a wait for the deadline.
 func TestLost(t *testing.T) {
@@ -263,7 +265,10 @@ func TestGuardSuspended(t *testing.T) {
 	for range 10 { // the guard may notice the exit or the time first
 		exit, err := g.Run(Job{
 			Command: shell(t, "exec sleep 100"), Hold: rolling(100 * time.Millisecond), TTL: 100 * time.Millisecond,
-			Started: func(int) { g.cmd.Process.Signal(syscall.SIGSTOP) },
+			Started: func(int) {
+				g.cmd.Process.Signal(syscall.SIGSTOP)
+				g.Extend() // doozer has set its alarm for the previous deadline
+			},
 		})
 		g.cmd.Process.Signal(syscall.SIGCONT) // the guard may have finished before it was suspended
 		if err != nil || !exit.Lost {

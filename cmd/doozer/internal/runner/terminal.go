@@ -14,7 +14,9 @@ type terminal struct {
 	closedAt time.Duration // 0 if it is open, or if the command started without one
 }
 
-// check notices that the terminal was closed. The guard calls it at each tick.
+// check notices that the terminal was closed. The guard calls it at least every terminalCheck.
+// To wait for that event, it would have to keep the terminal open, and programs such as script(1)
+// wait until no process does. It would also miss the exit of the terminal's shell.
 func (t *terminal) check(now time.Duration) {
 	if t.isOpen && !tty.IsOpen() {
 		t.isOpen = false

@@ -1,0 +1,86 @@
+package runner
+
+import (
+	"context"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
+)
+
+// The watchdog ticks only while a command starts or stops. Otherwise it sleeps until wakeAt.
+func TestWakeAt(t *testing.T) {
+	const now, ticks = time.Hour, 0
+	for name, c := range map[string]struct {
+		change func(*running)
+		want   time.Duration
+	}{
+		"no command":           {func(r *running) { *r = running{} }, never},
+		"a deadline":           {func(*running) {}, now + 55*time.Second},
+		"no deadline":          {func(r *running) { r.start.Forever = true }, never},
+		"a terminal":           {func(r *running) { r.terminal.isOpen = true }, now + terminalCheck},
+		"a terminal, too late": {func(r *running) { r.terminal.isOpen, r.deadline = true, now }, now - 5*time.Second},
+		"no witness yet":       {func(r *running) { r.witness.pid = 0 }, ticks},
+		"no shell":             {func(r *running) { r.witness = witness{failed: true} }, now + 55*time.Second},
+		"a survived SIGINT":    {func(r *running) { r.phase, r.witness.pid = askedToStop, 0 }, now + 55*time.Second},
+		"workers to stop":      {func(r *running) { r.phase, r.workers = askedToStop, []int{3} }, ticks},
+		"a grace":              {func(r *running) { r.phase = stopping }, ticks},
+		"remaining programs":   {func(r *running) { r.exit = &Exit{} }, ticks},
+	} {
+		w := &watchdog{start: &launch{Term: 5 * time.Second}, pid: 1, witness: witness{pid: 2}, deadline: now + time.Minute}
+		c.change(&w.running)
+		var got time.Duration
+		if w.isIdle() {
+			got = w.wakeAt(now)
+		}
+		if got != c.want {
+			t.Errorf("%s: wakes at %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// If doozer is suspended, a guard that sleeps still sends SIGTERM before the deadline.
+func TestDoozerSuspended(t *testing.T) {
+	t.Parallel()
+	g, _, _ := start(t)
+	exit, err := g.Run(Job{
+		Command: shell(t, "exec sleep 1000"), Hold: rolling(5500 * time.Millisecond), TTL: time.Hour,
+		Started: func(pid int) {
+			poll.Until(t, "the command is stopped", func() bool { return syscall.Kill(pid, 0) != nil })
+		},
+	})
+	if err != nil || !exit.Lost || exit.Signal != syscall.SIGTERM {
+		t.Errorf("%+v, %v; want a loss and SIGTERM", exit, err)
+	}
+}
+
+// endingHold is a Hold that lasts until its context is done.
+type endingHold struct{ ctx context.Context }
+
+func (h endingHold) Context() context.Context { return h.ctx }
+
+func (h endingHold) Deadline() time.Duration {
+	if h.ctx.Err() != nil {
+		return 0
+	}
+	return session.BootTime() + time.Hour
+}
+
+// The end of a Hold is a loss, unless the caller stops the command at the same time.
+func TestHoldEnds(t *testing.T) {
+	t.Parallel()
+	g, _, _ := start(t)
+	for i := range 10 { // Run may notice either event first
+		ctx, end := context.WithCancel(t.Context())
+		job := Job{Command: shell(t, "exec sleep 60"), Hold: endingHold{ctx}, TTL: time.Hour, Started: func(int) { end() }}
+		if i > 0 {
+			job.Stop = ctx.Done()
+		}
+		exit, err := g.Run(job)
+		if err != nil || exit.Signal != syscall.SIGTERM || exit.Lost != (job.Stop == nil) {
+			t.Fatalf("with Stop %t: %+v, %v", job.Stop != nil, exit, err)
+		}
+	}
+}
