@@ -23,6 +23,9 @@ func (c *comparison) build(dir string) (map[string]string, error) {
 		if _, err := new(etcd).program(own); err != nil {
 			return nil, err
 		}
+		if err := build(".", "./cmd/etcdctl", filepath.Join(own, "etcdctl")); err != nil {
+			return nil, err
+		}
 	}
 	for _, rev := range c.revs {
 		fmt.Fprintln(os.Stderr, "building", rev)
