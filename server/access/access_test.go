@@ -167,6 +167,24 @@ func TestReadable(t *testing.T) {
 	}
 }
 
+func TestShallow(t *testing.T) {
+	for text, want := range map[string]string{
+		"admin":                                 "",
+		"read /app/env/*\nlock exec.app.env":    "/app/env",
+		"read /b/*\nwrite /b/*\nwrite /*":       "/ /b",
+		"read /app/**\nread /app/env/*":         "",
+		"read /motd\nread /a/*.conf\nread /*/*": "",
+	} {
+		rule, err := Parse("ann", text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(rule.Permit().Shallow(), " "); got != want {
+			t.Errorf("%q has the shallow directories %q, want %q", text, got, want)
+		}
+	}
+}
+
 // TestNames checks that the names of different callers in the history differ.
 func TestNames(t *testing.T) {
 	tab := table(map[string]string{"ops": "key " + key("a") + "\nadmin\n", "admin": "key " + key("b") + "\n", "bad": "reed /x\n"})

@@ -10,6 +10,7 @@ import (
 type callerInfo struct {
 	Identity string   `json:"identity"` // "" in a cluster without keys
 	Readable []string `json:"readable"`
+	Shallow  []string `json:"shallow,omitempty"`
 	Writable []string `json:"writable"`
 }
 
@@ -22,6 +23,9 @@ func (h *Handler) whoami(w http.ResponseWriter, r *request) error {
 	info := callerInfo{Identity: h.cfg.Node.Identity(r.ctx), Readable: []string{}, Writable: []string{}}
 	if h.cfg.Readable != nil {
 		info.Readable = append(info.Readable, h.cfg.Readable(r.ctx)...)
+	}
+	if h.cfg.Shallow != nil {
+		info.Shallow = h.cfg.Shallow(r.ctx)
 	}
 	if h.cfg.Writable != nil {
 		info.Writable = append(info.Writable, h.cfg.Writable(r.ctx)...)
