@@ -353,7 +353,7 @@ func (b *browser) press(key string) {
 	b.must("Input.dispatchKeyEvent", object{"type": "keyUp", "key": key, "code": key}, nil)
 }
 
-// screenshots writes screenshots in dark colors, in phone width and in light colors to
+// screenshots writes screenshots in dark and light colors, each also in phone width, to
 // the directory DOOZER_SCREENSHOTS, if that is set.
 func (b *browser) screenshots(name string) {
 	b.t.Helper()
@@ -364,7 +364,7 @@ func (b *browser) screenshots(name string) {
 	for _, look := range []struct {
 		name, colors string
 		width        int
-	}{{"dark", "dark", 1280}, {"phone", "light", 390}, {"light", "light", 1280}} {
+	}{{"dark", "dark", 1280}, {"phone-dark", "dark", 390}, {"phone", "light", 390}, {"light", "light", 1280}} {
 		b.prefer("prefers-color-scheme", look.colors)
 		b.resize(look.width, 800)
 		b.until("!document.querySelector('#main').textContent.includes('…')")

@@ -76,8 +76,7 @@ func startCompany(t *testing.T, refresh string, rules map[string]string) *compan
 }
 
 func (c *company) startNginx(addr string) {
-	c.check(exec.Command("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=localhost",
-		"-keyout", c.dir+"/doozer-web.key", "-out", c.dir+"/doozer-web.crt").Run())
+	writeCertificate(c.t, c.dir+"/doozer-web")
 	replace := []string{
 		"listen 80", "listen " + c.plain,
 		"listen 443", "listen " + addr,
@@ -100,6 +99,15 @@ func (c *company) startNginx(addr string) {
 	c.writeFile("main.conf", nginxMain)
 	c.serve("nginx", "-p", c.dir, "-c", "main.conf")
 	loopback.Await(c.t, addr)
+}
+
+// writeCertificate writes a self-signed certificate to stem.crt, and its key to stem.key.
+func writeCertificate(t *testing.T, stem string) {
+	out, err := exec.Command("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=localhost",
+		"-keyout", stem+".key", "-out", stem+".crt").CombinedOutput()
+	if err != nil {
+		t.Fatalf("openssl: %v: %s", err, out)
+	}
 }
 
 // packaged returns a file of packaging/login. replace has pairs of a text and its replacement.

@@ -28,6 +28,8 @@
 //     undo.js confirms it. gaps.js names the files that don't go back far enough.
 //     directory.js deletes and exports a directory. Every write has a condition on the
 //     files that it changes. drafts.js keeps unsaved text, and merge.js merges it.
+//   - Several values: table.js edits a directory, with a row.js for each file, and review.js
+//     saves their drafts in one transaction. rewind.js asks for the time of a restore.
 //
 // A view builds its whole content for each update. The function patch of dom.js then
 // changes only the nodes that differ, so readers keep their selection and focus.
@@ -46,7 +48,8 @@
 //	DOOZER_TEST_TIER=2 go test ./server/webui -run TestTeamwork/slowSave
 //
 // If DOOZER_SCREENSHOTS names a directory, they write screenshots there: dark, light and in phone width.
-// In the long tier, login_test.go puts nginx and oauth2-proxy in front of the nodes.
+// In the long tier, login_test.go puts nginx and oauth2-proxy in front of the nodes, and
+// firefox_test.go edits in Firefox.
 //
 // # Types
 //

@@ -127,6 +127,7 @@ func (m *team) newToken() {
 	m.replaceText("typed")
 	m.set("/ctl/access/first", "write /one/**\nwrite /two/**\ntoken "+access.HashToken("second")+"\n")
 	m.do("window.old = true")
+	m.click(".editor .access button", "Log in")
 	m.logIn("second", "")
 	m.until("!window.old")
 	m.expectDraft("typed")

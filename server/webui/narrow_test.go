@@ -83,7 +83,7 @@ func (m *team) partlyWritable() {
 	rev := m.transact("/part/mine/a=2 /part/other=2")
 	m.useRule("part", "read /part/**\nwrite /part/mine/**", "/part")
 	m.goTo("/part")
-	m.expectTexts(".pane .buttons button", "Export")
+	m.expectTexts(".pane .buttons button", "Edit values,Export,Restore")
 	m.goTo("/**er")
 	m.expectTexts(".entries .entry", "/part/other")
 	m.goTo(fmt.Sprint("change/", rev))

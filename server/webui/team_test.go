@@ -172,7 +172,7 @@ func (m *team) newFileAtDirectory() {
 	m.set("/taken/a", "1")
 	m.useRule("most", "write /**\nexcept /hidden/**", "/")
 	m.goTo("/taken?tab=edit")
-	m.shows(".pane button", "Export")
+	m.shows(".table-editor", "Add")
 	m.click("button[title='New file']", "")
 	m.until("document.querySelector('dialog form').path.value === '/taken/'")
 	for path, want := range map[string]string{

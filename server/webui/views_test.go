@@ -198,7 +198,7 @@ func (w *world) commands() {
 }
 
 // contrast checks the borders of controls against their surroundings (WCAG 1.4.11),
-// and the selected row in high-contrast mode.
+// the slashes of a title, and the selected row in high-contrast mode.
 func (w *world) contrast() {
 	w.set("/app/web/config", "limit=20\n")
 	w.open(w.url + "#/app/web/config?tab=history")
@@ -211,7 +211,8 @@ func (w *world) contrast() {
 			const ratio = (a, b) => Math.max(light(a) / light(b), light(b) / light(a))
 			const around = [document.body, document.querySelector('.side')].map((e) => getComputedStyle(e).backgroundColor)
 			return ['.search input', '.pane .edit', '.pane select'].every((s) =>
-				around.every((color) => ratio(getComputedStyle(document.querySelector(s)).borderTopColor, color) >= 3))
+				around.every((color) => ratio(getComputedStyle(document.querySelector(s)).borderTopColor, color) >= 3)) &&
+				ratio(getComputedStyle(document.querySelector('h1 .slash')).color, around[0]) >= 4.5
 		})()`)
 	}
 	w.prefer("forced-colors", "active")

@@ -3,23 +3,26 @@
 import * as api from './api.js'
 import { avatar } from './cards.js'
 import { ask, askToken, field } from './dialogs.js'
-import { h, name, patch } from './dom.js'
+import { h, name, patch, query } from './dom.js'
 import { reload } from './drafts.js'
 import { feed, on, tell } from './feed.js'
-import { below } from './format.js'
 import { must } from './narrow.js'
 import { pathName } from './paths.js'
 import { go, onPlace, place } from './place.js'
-import { setWritable } from './rights.js'
+import { mayWrite, setWritable } from './rights.js'
 
 /** @import { Caller } from '../types/api.js' */
 
 const element = must(document.querySelector('.account'))
+const watched = api.scope()
+
+// A dialog that opens by itself would take the keys of a user who is editing. Editors show accessNote instead.
+const isEditing = () => query('.editor, .table-editor, dialog input:focus') !== null
 
 /** startAccount shows who is logged in, and asks for access if the page may not read. */
 export function startAccount() {
   on('state', () => feed.state !== 'connecting' && feed.state !== 'lost' && identify())
-  on('login', () => (feed.expired ? askLogin() : findDialog('login')?.close()))
+  on('login', () => (feed.expired ? isEditing() || askLogin() : findDialog('login')?.close()))
   on('status', () => known?.identity !== '' && !feed.statusError && identify()) // an open cluster has no rules
   onPlace(followLink)
   /** @type {Promise<void> | undefined} */
@@ -43,11 +46,12 @@ async function checkFirstRoot() {
 }
 
 /** @param {Caller} caller */
-const needsOtherRoot = (caller) => caller.readable.length > 0 && !api.dirAround(caller, api.root())
+const needsOtherRoot = (caller) =>
+  caller.readable.length > 0 && (!api.dirAround(caller, api.root()) || api.scope() !== watched)
 
 // followLink shows another of the user's directories if the selected path is in it.
 function followLink() {
-  const dir = known && !below(api.root(), `${place.path}/`) && api.dirAround(known, place.path)
+  const dir = known && !api.isWatched(place.path) && api.dirAround(known, place.path)
   if (dir) showRoot(dir)
 }
 
@@ -71,7 +75,25 @@ async function identify() {
     if (caller && feed.state === 'live') findDialog('denied')?.close()
     followLink()
   } else if (caller && needsOtherRoot(caller)) showRoot(api.bestRoot(caller, place.path))
-  else askAccess()
+  else if (!isEditing()) askAccess()
+}
+
+/**
+ * accessNote says why the user can't save drafts, and offers a login. It returns null if the user can.
+ * @param {string[]} paths of the drafts
+ */
+export function accessNote(paths) {
+  const forbidden = known && paths.find((path) => !mayWrite(path))
+  const ended = feed.expired ? 'Your login has expired.' : feed.state === 'denied' && 'Your access has ended.'
+  if (!ended && !forbidden) return null
+  const action = ended ? 'Log in' : api.hasToken() && 'Use another token'
+  return h(
+    'p.note.bad.access',
+    null,
+    ended || ['You may not write ', pathName(must(forbidden)), '.'],
+    ' What you have typed stays in this tab. ',
+    action && h('button.link', { type: 'button', onclick: ended ? askAccess : askToken }, action),
+  )
 }
 
 /** askAccess asks for what the user lacks: a login, an administrator's help, a directory, or a token. */

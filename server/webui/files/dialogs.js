@@ -22,7 +22,7 @@ const moreRows = 5000 // that one click adds to a long list
 addEventListener(
   'click',
   (e) => {
-    if (e.detail < 2 || !closest(e, 'dialog button, .editor button')) return
+    if (e.detail < 2 || !closest(e, 'dialog button, .editor button, .table-editor td button')) return
     e.preventDefault()
     e.stopPropagation()
   },
@@ -123,7 +123,7 @@ on('store', () => [...document.querySelectorAll('dialog')].find((dialog) => !dia
 // askPath asks for the path of a new file or, among etcd keys, for a new key. It proposes the
 // selected directory, or the selected file's directory.
 export function askPath() {
-  const dir = place.path === '/' ? api.root() : query('.pane .export') ? place.path : parent(place.path)
+  const dir = place.path === '/' ? api.root() : query('.pane .export, .table-editor') ? place.path : parent(place.path)
   const key = keyOf(place.path) || prefixOf(dir)
   if (key) return askKey(key)
   ask({

@@ -1,17 +1,18 @@
 // The editor for a file. It shows the difference before it saves. Each write includes the rev
 // that was read, so the store rejects it if there is a newer change. The editor then offers to merge.
 
+import { accessNote } from './account.js'
 import * as api from './api.js'
-import { bytesOf, same, textOf } from './bytes.js'
-import { conflictView } from './conflict.js'
+import { same, textOf } from './bytes.js'
+import { authorsSince, conflictView } from './conflict.js'
 import { ask, field, mainButton } from './dialogs.js'
 import { diffView } from './diffview.js'
 import { fill, h, name, patch, query } from './dom.js'
-import { drafts } from './drafts.js'
+import { drafts, newDraft, rebase, valueOf } from './drafts.js'
 import { size, who } from './format.js'
 import { highlight } from './highlight.js'
 import { flawOf } from './json.js'
-import { hasMarkers } from './merge.js'
+import { aboutMarkers, hasMarkers } from './merge.js'
 import { asFailure } from './narrow.js'
 import { pathName, pathText } from './paths.js'
 import { go, link, place } from './place.js'
@@ -24,34 +25,15 @@ import { offerUndo } from './undo.js'
 // content at the start of the save.
 /** @typedef {{ bytes: Bytes, rev: number, base?: Bytes, text: string | null }} Attempt */
 
-// linesOf returns the text for a text area, and the line endings to restore when it
-// is saved. The text is null if the text area would change other parts of the value.
-/** @param {Bytes} bytes */
-function linesOf(bytes) {
-  const text = textOf(bytes)
-  const ends = text?.includes('\r\n') ? '\r\n' : '\n'
-  const editable = text !== null && !/\r(?!\n)/.test(text) && (ends === '\n' || !/(?<!\r)\n/.test(text))
-  return { text: editable ? text.replaceAll('\r\n', '\n') : null, ends }
-}
-
-// authorsSince returns who has written a file after a rev, as far as the history knows.
-/** @param {number} rev @param {StoredFile} file */
-async function authorsSince(rev, file) {
-  const earlier = rev ? await api.log({ glob: file.path, from: rev + 1, to: file.rev }).catch(() => []) : []
-  return [...earlier, file].map((change) => change.author)
-}
+const tallest = 200 // lines; more than any window shows
 
 export class Editor {
   /** @param {string} path @param {StoredFile} [file] */
   constructor(path, file) {
     closeToast() // it could cover the buttons
     this.path = path
-    const draft = (this.draft = drafts.get(path) ?? {
-      rev: file?.rev ?? 0,
-      base: file?.bytes,
-      message: '',
-      ...linesOf(file?.bytes ?? new Uint8Array()),
-    })
+    const kept = drafts.get(path)
+    const draft = (this.draft = kept && !kept.deleted ? kept : newDraft(file))
     this.colours = h('pre', { 'aria-hidden': 'true' })
     this.text = h('textarea', {
       'aria-label': `Value of ${pathText(path)}`,
@@ -64,6 +46,7 @@ export class Editor {
     })
     this.code = h('div.code', null, this.colours, this.text)
     this.flaw = h('p.flaw')
+    this.access = h('div.notes', { role: 'alert' })
     this.note = h('div.notes', { role: 'alert' })
     this.message = h('input', {
       type: 'text',
@@ -83,7 +66,7 @@ export class Editor {
       hidden: true,
       onchange: async () => {
         const [chosen] = upload.files ?? []
-        if (chosen) this.review(new Uint8Array(await chosen.arrayBuffer()))
+        if (chosen) this.review(new Uint8Array(await chosen.arrayBuffer()), true)
         upload.value = '' // so that the user can choose the same file again
       },
     })
@@ -100,6 +83,7 @@ export class Editor {
             'This value can’t be edited as text without changing other parts of it. Upload a file to replace it.',
           )
         : [this.code, this.flaw],
+      this.access,
       this.note,
       h(
         'div.foot',
@@ -112,6 +96,7 @@ export class Editor {
       upload,
     )
     this.draw()
+    this.drawAccess()
     requestAnimationFrame(() => this.text.focus())
   }
 
@@ -121,13 +106,13 @@ export class Editor {
     const lines = highlight(this.path, `${value}\n`)
     this.code.classList.toggle('coloured', Boolean(lines))
     patch(this.colours, lines)
-    patch(
-      this.flaw,
-      hasMarkers(value)
-        ? 'Choose between the lines after <<<<<<< and before >>>>>>>, and delete the markers.'
-        : flawOf(value, this.path),
-    )
+    this.code.style.setProperty('--lines', String(value.split('\n', tallest).length))
+    patch(this.flaw, hasMarkers(value) ? aboutMarkers : flawOf(value, this.path))
     this.align()
+  }
+
+  drawAccess() {
+    patch(this.access, accessNote([this.path]))
   }
 
   align() {
@@ -153,32 +138,28 @@ export class Editor {
   submit(e) {
     e.preventDefault()
     if (this.draft.text === null || (this.draft.merging && hasMarkers(this.text.value))) return this.text.focus()
-    this.review(this.encode(this.text.value))
-  }
-
-  /** @param {string} text */
-  encode(text) {
-    return bytesOf(text.replaceAll('\n', this.draft.ends))
+    this.review(valueOf(this.draft, this.text.value))
   }
 
   /**
-   * review shows the difference, and writes if the user agrees. A new file has none, so it
-   * needs a review only if it is broken JSON.
+   * review shows the difference, and writes if the user agrees. A new file that the user
+   * has typed needs a review only if it is broken JSON.
    * @param {Bytes} bytes
    */
-  review(bytes) {
+  review(bytes, uploaded = false) {
     const { rev, base, text } = this.draft
     const attempt = { bytes, rev, base, text }
     const flaw = flawOf(textOf(bytes) ?? '', this.path)
-    if (!base && !flaw) return void this.write(attempt)
+    if (!base && !flaw && !uploaded) return void this.write(attempt)
     if (this.button.disabled) return
-    const binary = base && [base, bytes].map(textOf).includes(null)
+    const values = base ? [base, bytes] : [bytes]
+    const binary = values.map(textOf).includes(null)
     this.dialog = ask({
       title: ['Save ', pathName(this.path), '?'],
       body: [
         flaw && h('p.note.bad', null, flaw),
-        base && diffView(base, bytes),
-        binary && h('p.dim', null, `${size(base.length)} → ${size(bytes.length)}`),
+        (base || !binary) && diffView(base, bytes),
+        binary && h('p.dim', null, values.map((value) => size(value.length)).join(' → '), !base && ' of binary data'),
         field('Reason (optional)', { maxlength: 1000, value: this.message.value, oninput: (e) => this.setReason(e) }),
       ],
       action: 'Save',
@@ -235,7 +216,7 @@ export class Editor {
   saved(attempt, rev) {
     const draft = this.newerDraft(attempt)
     if (!draft) return this.leave()
-    draft.base = this.encode(attempt.text ?? '')
+    draft.base = valueOf(this.draft, attempt.text ?? '')
     // After a merge or an upload, the text lacks a part of the file. The old rev makes the next save merge.
     if (same(draft.base, attempt.bytes)) draft.rev = rev
     this.button.textContent = 'Save'
@@ -279,8 +260,8 @@ export class Editor {
   // rebase continues with the given text, as a change of the other writer's version.
   /** @param {StoredFile | null} theirs @param {string} [text] */
   rebase(theirs, text) {
-    Object.assign(this.draft, { rev: theirs?.rev ?? 0, base: theirs?.bytes, merging: true })
-    if (text !== undefined) this.text.value = text
+    rebase(this.draft, theirs, text)
+    this.text.value = this.draft.text ?? ''
     fill(this.note)
     this.keep()
     this.text.focus()

@@ -24,8 +24,10 @@ export class Entries {
   /**
    * @param {string} path a directory or a glob
    * @param {number} at a past rev, or 0 for the current one
+   * @param {() => void} [drawFields] draws the content of element instead, for an editor
    */
-  constructor(path, at) {
+  constructor(path, at, drawFields) {
+    this.drawFields = drawFields
     this.path = path
     this.concerns = matcher(isGlob(path) ? path : api.globBelow(path))
     this.at = at
@@ -36,11 +38,12 @@ export class Entries {
     this.error = null
     this.element = h('div.entries')
     this.starts = [''] // the path after which each page begins, up to the selected page
+    this.after = '' // the path after which files begin
     this.first = 0 // index of the first of files in the directory
     this.reading = false
     this.outdated = false // the directory or the selected page has changed since the last read began
     this.refresh = paced(500, () => this.element.isConnected && this.load())
-    this.draw()
+    if (!drawFields) this.draw()
     this.load()
   }
 
@@ -60,7 +63,7 @@ export class Entries {
       const result = await this.read(must(starts.at(-1))).catch((error) => ({ files: [], more: false, error }))
       if (starts !== this.starts) continue
       if (!result.files.length && !result.error && starts.length > 1) this.turn(starts.slice(0, -1))
-      else Object.assign(this, result, { first: (starts.length - 1) * perPage }).draw()
+      else Object.assign(this, result, { after: starts.at(-1), first: (starts.length - 1) * perPage }).draw()
     }
     this.reading = false
   }
@@ -103,25 +106,13 @@ export class Entries {
   }
 
   draw() {
+    if (this.drawFields) return this.drawFields()
     const { files, error } = this
     if (error && error.code !== 'NOENT') return void patch(this.element, h('p.note.bad', null, error.message))
     if (!files?.length)
       return void patch(this.element, h('p.empty', null, files ? 'There are no files here.' : 'Reading …'))
-    const titles = ['Name', 'Value', 'Changed'].map((title) => h('th', null, title))
-    patch(
-      this.element,
-      this.pager(files),
-      h(
-        'table.list',
-        null,
-        h('thead', null, h('tr', null, titles)),
-        h(
-          'tbody',
-          null,
-          files.map((file) => row(file, isGlob(this.path) ? pathName : baseName)),
-        ),
-      ),
-    )
+    const rows = files.map((file) => row(file, isGlob(this.path) ? pathName : baseName))
+    patch(this.element, this.pager(files), tableOf(['Name', 'Value', 'Changed'], rows))
   }
 
   /** @param {Entry[]} files */
@@ -140,6 +131,12 @@ export class Entries {
       button('Next', more, [...starts, must(files.at(-1)).path]),
     )
   }
+}
+
+/** @param {string[]} titles @param {HTMLElement[]} rows */
+export function tableOf(titles, rows) {
+  const head = titles.map((title) => h('th', null, title))
+  return h('table.list', null, h('thead', null, h('tr', null, head)), h('tbody', null, rows))
 }
 
 /** @param {Entry} file */
@@ -169,7 +166,7 @@ function row(file, nameOf) {
  * valueView shows the beginning of a value. Like a summary, it hides what may be a secret.
  * @param {Entry} file
  */
-function valueView({ path, dir, len, bytes }) {
+export function valueView({ path, dir, len, bytes }) {
   /** @param {string} text */
   const remark = (text) => h('span.dim', null, text)
   if (dir) return len > 0 && remark(count(len, 'entry', 'entries')) // a rule with an exception gets no count

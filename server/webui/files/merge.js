@@ -19,7 +19,7 @@ const members = (text) => text.match(/(?:"(?:[^"\\]|\\.)*"|[^"{}[\],])+|[^]/g) ?
 
 // merge returns {text, clean}. If both versions changed the same lines or neighboring ones, clean
 // is false, and text has both versions of these lines between markers. JSON on a single line is
-// merged by its members.
+// merged by its members, but markers never cut that line.
 /** @param {string} base @param {string} mine @param {string} theirs */
 export function merge(base, mine, theirs) {
   const json = [base, mine, theirs].every(parse)
@@ -27,14 +27,29 @@ export function merge(base, mine, theirs) {
   const parts = split(base)
   const edits = [mine, theirs].flatMap((text, side) => editsOf(diff(base, text, split), side))
   const groups = touching(parts, edits)
-  const merged = combine(parts, groups)
+  const join = split === members ? combineMembers : combine
+  const merged = join(parts, groups)
   if (!merged.clean || (json ? soundJSON : soundLines)(merged.text, [mine, theirs])) return merged
   // Edits in different places contradict each other, for example by adding the same key.
-  return combine(parts, [{ from: groups[0].from, to: must(groups.at(-1)).to, edits }])
+  return join(parts, [{ from: groups[0].from, to: must(groups.at(-1)).to, edits }])
 }
 
+// combineMembers is like combine, but a conflict offers the whole text twice.
 /** @param {string[]} parts @param {Group[]} groups */
-function combine(parts, groups) {
+function combineMembers(parts, groups) {
+  const mine = combine(parts, groups, (text, left) => text + left)
+  if (mine.clean) return mine
+  const theirs = combine(parts, groups, (text, _, right) => text + right)
+  return { text: withMarkers('', mine.text, theirs.text), clean: false }
+}
+
+/** @param {string} text @param {string} left @param {string} right */
+const withMarkers = (text, left, right) =>
+  `${line(text)}<<<<<<< mine\n${line(left)}=======\n${line(right)}>>>>>>> theirs\n`
+
+// combine applies all edits. conflict appends two versions that don't fit to the text so far.
+/** @param {string[]} parts @param {Group[]} groups */
+function combine(parts, groups, conflict = withMarkers) {
   let text = ''
   let clean = true
   let done = 0
@@ -44,9 +59,7 @@ function combine(parts, groups) {
     const fits = !a.length || !b.length || left === right
     clean &&= fits
     text += parts.slice(done, group.from).join('')
-    text = fits
-      ? text + (a.length ? left : right)
-      : `${line(text)}<<<<<<< mine\n${line(left)}=======\n${line(right)}>>>>>>> theirs\n`
+    text = fits ? text + (a.length ? left : right) : conflict(text, left, right)
     done = group.to
   }
   return { text: text + parts.slice(done).join(''), clean }
@@ -93,6 +106,8 @@ function repeatedKeys(text) {
   }
   return repeated
 }
+
+export const aboutMarkers = 'Choose between the lines after <<<<<<< and before >>>>>>>, and delete the markers.'
 
 /** @param {string} text */
 export const hasMarkers = (text) => /^(<{7} mine|>{7} theirs)$/m.test(text)

@@ -5,7 +5,7 @@ import { Changes } from './changes.js'
 import { showText } from './dialogs.js'
 import { askDeleteDir, exportDir } from './directory.js'
 import { fill, h, icon, name, paced, patch, prose } from './dom.js'
-import { drafts } from './drafts.js'
+import { drafts, draftsBelow } from './drafts.js'
 import { Editor } from './editor.js'
 import { Entries } from './entries.js'
 import { keyOf } from './etcd.js'
@@ -19,8 +19,10 @@ import { asFailure } from './narrow.js'
 import { nearKey, nearKeyNote } from './nearkey.js'
 import { crumbs } from './paths.js'
 import { go, link, place, titles } from './place.js'
+import { askRewind } from './rewind.js'
 import { mayWrite } from './rights.js'
 import { Rollout } from './rollout.js'
+import { TableEditor } from './table.js'
 import { moment } from './time.js'
 import { askBack, askDelete, askRestore } from './undo.js'
 import { Value } from './value.js'
@@ -29,7 +31,10 @@ import { Value } from './value.js'
 /** @import { NearKey } from './nearkey.js' */
 /** @import { Place } from './place.js' */
 
-/** @typedef {{ element: HTMLElement, apply?: (change: Change) => void, load?: () => void, close?: () => void }} Part */
+/**
+ * @typedef {{ element: HTMLElement, apply?: (change: Change) => void, load?: () => void, close?: () => void,
+ *   drawAccess?: () => void }} Part
+ */
 /**
  * @typedef {{ path: string, file?: StoredFile, dir?: boolean, glob?: boolean, gaps?: Gap[], error?: Failure,
  *   deleted?: Change & { dir: boolean } | null, near?: NearKey | null }} Shown
@@ -55,7 +60,7 @@ export class Pane {
       this.touched ||= below(place.path, change.path)
       const affected =
         change.path === place.path || (below(place.path, change.path) && (change.del || !this.shown?.dir))
-      if (affected && !(this.part instanceof Editor)) this.again()
+      if (affected && !this.openEditor()) this.again()
     })
     on('store', () => {
       this.key = ''
@@ -66,6 +71,7 @@ export class Pane {
       if (!place.at && this.shown && !this.shown.error && !globs.every(api.isWatched)) this.load()
     })
     on('state', () => {
+      this.part?.drawAccess?.()
       if (feed.state !== 'live') return
       if (this.shown?.error) this.again()
       if (this.part instanceof Entries && this.part.error) this.part.load()
@@ -78,6 +84,7 @@ export class Pane {
     on('status', redraw)
     on('rights', () => {
       redraw()
+      this.part?.drawAccess?.()
       if (this.part instanceof History) this.part.load()
       if (place.tab === 'edit') this.again()
     })
@@ -114,21 +121,30 @@ export class Pane {
     this.drawHead(shown)
     this.drawBody(shown)
     const mayBeSettings = (shown.file || shown.dir || shown.deleted) && !ofPrograms(shown.path)
-    this.rollout.follow(mayBeSettings && !place.at && !this.edits(shown) ? shown.path : '')
+    this.rollout.follow(mayBeSettings && !place.at && !this.editorOf(shown) ? shown.path : '')
     if (focused && !this.element.contains(document.activeElement)) this.element.focus({ preventScroll: true }) // so that keyboard navigation continues
   }
 
-  // edits reports whether the pane shows the editor. An open one stays, whatever happens to its file.
+  openEditor() {
+    return ['editor', 'table'].find((kind) => this.key === this.keyOf(kind))
+  }
+
+  // editorOf returns the kind of editor that the pane shows, or ''. An open one stays, whatever
+  // happens to its files. Drafts get theirs even if the user may not save them.
   /** @param {Shown} shown */
-  edits({ path, dir, glob, error }) {
-    if (place.tab !== 'edit' || place.at) return false
-    return this.key === this.keyOf('editor') || (!dir && !glob && !error && mayWrite(path))
+  editorOf({ path, file, dir, glob, error }) {
+    if (place.tab !== 'edit' || place.at || glob) return ''
+    const open = this.openEditor()
+    if (open) return open
+    if ((!file && draftsBelow(path).length > 0) || (dir && mayEditValues(path))) return 'table'
+    return drafts.has(path) || (!dir && !error && mayWrite(path)) ? 'editor' : ''
   }
 
   /** @param {Shown} shown */
   drawBody(shown) {
     const { path, file, dir, glob, deleted, error } = shown
-    if (this.edits(shown)) this.use('editor', () => new Editor(path, file))
+    const editor = this.editorOf(shown)
+    if (editor) this.use(editor, () => (editor === 'table' ? new TableEditor(path) : new Editor(path, file)))
     else if (error) this.use(`error ${error.message}`, () => ({ element: h('p.note.bad', null, error.message) }))
     else if (glob || (dir && dirTab(shown) === '')) this.use('entries', () => new Entries(path, place.at))
     else if (dir || deleted?.dir) this.use(`changes ${place.tab}`, () => new Changes(path, place.tab === 'all'))
@@ -158,7 +174,7 @@ export class Pane {
   /** @param {Shown} shown */
   drawHead(shown) {
     const { path, file, dir, glob, deleted, near, gaps, error } = shown
-    const editing = this.edits(shown)
+    const editing = Boolean(this.editorOf(shown))
     const view = viewOf(path)
     patch(
       this.head,
@@ -261,7 +277,13 @@ function buttons({ path, file, dir, gaps }) {
     dir &&
     !gaps &&
     h('button.export', { title: 'Download for doozer load', onclick: () => exportDir(path, place.at) }, 'Export')
-  if (!mayWrite(path, dir)) return [download]
+  const unsaved = !place.at && (dir ? draftsBelow(path).length > 0 : drafts.has(path))
+  const editButton = h(
+    dir ? 'button.edit.whole' : 'button.edit',
+    { title: 'Edit (e)', onclick: () => go({ tab: 'edit' }) },
+    unsaved ? 'Continue editing' : dir ? 'Edit values' : 'Edit',
+  )
+  if (!mayWrite(path, dir)) return [unsaved && editButton, download]
   if (place.at) {
     const restore = () => askRestore({ path, dir, at: place.at, time: moment() })
     return [
@@ -272,18 +294,17 @@ function buttons({ path, file, dir, gaps }) {
   }
   if (!file)
     return [
+      mayEditValues(path) && editButton,
       download,
+      !ofPrograms(path) &&
+        h('button.rewind', { title: 'Restore this directory', onclick: () => askRewind(path) }, 'Restore'),
       mayWrite(`${path}/*`) && h('button.danger.whole', { onclick: () => askDeleteDir(path) }, 'Delete'),
     ]
-  return [
-    h(
-      'button.edit',
-      { title: 'Edit (e)', onclick: () => go({ tab: 'edit' }) },
-      drafts.has(path) ? 'Continue editing' : 'Edit',
-    ),
-    h('button.danger', { onclick: () => askDelete(file) }, 'Delete'),
-  ]
+  return [editButton, h('button.danger', { onclick: () => askDelete(file) }, 'Delete')]
 }
+
+/** @param {string} dir */
+const mayEditValues = (dir) => mayWrite(dir, true) && !ofPrograms(dir)
 
 /** @param {StoredFile} file */
 const about = (file) =>

@@ -26,7 +26,7 @@ function namesOf(path) {
 // globsFor returns globs that together match all files below dir that a search finds, and some more.
 /** @param {string} dir @param {string} glob @param {number} at */
 async function globsFor(dir, glob, at) {
-  if (inEtcd(`${dir}/`)) return [api.globBelow(dir)]
+  if (inEtcd(`${dir}/`) || !api.globBelow(dir).endsWith('**')) return [api.globBelow(dir)]
   if (dir !== '/') {
     const lower = dir.toLowerCase() // the node accepts only its true spelling
     const rests = globsBelow(lower, glob.toLowerCase()).map((own) => own.slice(lower.length))
@@ -129,11 +129,12 @@ export class Found {
     return (this.all ??= this.found.concat(this.deleted))
   }
 
-  // named returns the index of the first file whose name is the text of the search. Otherwise it
-  // returns the first whose name begins with that text, or -1.
+  // named returns the index of the first row whose name is the text of the search. Otherwise it
+  // returns the first existing file whose name begins with that text, or -1.
   named() {
-    const names = this.found.map((row) => base(spoken(row.entry.path)).toLowerCase())
-    return names.includes(this.text) ? names.indexOf(this.text) : names.findIndex((name) => name.startsWith(this.text))
+    const names = this.rows().map((row) => base(spoken(row.entry.path)).toLowerCase())
+    if (names.includes(this.text)) return names.indexOf(this.text)
+    return names.slice(0, this.found.length).findIndex((name) => name.startsWith(this.text))
   }
 
   // said returns a summary of the results.

@@ -315,14 +315,13 @@ export class Side {
   }
 
   // pick selects a row. This also opens a directory. Picking it again, or clicking
-  // its arrow, closes it. On small screens, which show either the tree or a file,
-  // picking a directory only opens or closes it.
+  // its arrow, closes it.
   /** @param {number} i */
   pick(i, arrow = false) {
     const { entry } = this.rows()[i] ?? {}
     if (!entry) return
     this.setHere(i)
-    const stays = entry.dir && (arrow || matchMedia('(max-width: 760px)').matches)
+    const stays = entry.dir && arrow
     if (stays || (entry.dir && (entry.path === place.path || !this.opened.has(entry.path)))) this.tree?.toggle(entry)
     if (!stays) go({ path: entry.path })
     this.list.changed()

@@ -12,7 +12,7 @@ import { asFailure, must } from './narrow.js'
 import { pathName } from './paths.js'
 import { go, onPlace, place } from './place.js'
 import { toast } from './toast.js'
-import { parseWhen, revAt } from './when.js'
+import { parseWhen, revAt, revOf } from './when.js'
 
 /** @import { Change, Txn } from '../types/api.js' */
 /** @import { When } from './when.js' */
@@ -84,12 +84,9 @@ const visit = (at, time = 0) => go({ at, time }, { replace: Boolean(place.at) })
 
 // travel shows the store as it was at a result of parseWhen.
 /** @param {When} when */
-export async function travel({ rev, time }) {
+export async function travel(when) {
   try {
-    if (rev) await api.checkRev(rev)
-    if (rev !== undefined) return visit(rev)
-    if (time > now() + 1000) throw new Error(`${clock(time)} is in the future.`)
-    visit(await revAt(time, feed.rev), time)
+    visit(await revOf(when), when.time)
   } catch (error) {
     toast(asFailure(error).message)
   }

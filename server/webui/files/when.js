@@ -1,6 +1,7 @@
 // Times that people type, and the revs that belong to them.
 
 import * as api from './api.js'
+import { feed } from './feed.js'
 import { clock, now } from './format.js'
 
 /** @typedef {{ rev: number, time?: undefined } | { rev?: undefined, time: number }} When */
@@ -34,6 +35,14 @@ export function parseWhen(text, present = now()) {
 
 /** @param {number} time */
 const valid = (time) => (time > 0 ? { time } : null)
+
+// revOf returns the rev of a result of parseWhen. It throws if there is none.
+/** @param {When} when */
+export async function revOf({ rev, time }) {
+  if (rev !== undefined) return api.checkRev(rev).then(() => rev)
+  if (time > now() + 1000) throw new Error(`${clock(time)} is in the future.`)
+  return revAt(time, feed.rev)
+}
 
 // revAt returns the rev of the visible files at a time. Times never decrease with the rev, so
 // it bisects the log. It throws if the history starts later.

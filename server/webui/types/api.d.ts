@@ -6,6 +6,7 @@ export type Bytes = Uint8Array<ArrayBuffer>
 export interface Caller {
   identity: string // empty in an open cluster
   readable: string[] // directories
+  shallow?: string[] // directories of which it may read the files, but not the subdirectories
   writable: string[] // globs
 }
 
