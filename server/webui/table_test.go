@@ -406,7 +406,12 @@ func (m *team) tooLarge() {
 func (m *team) lostResponse() {
 	arrives := make(chan bool, 1)
 	m.interceptWrites(func(rw http.ResponseWriter, forward func(http.ResponseWriter)) {
-		if <-arrives {
+		arrived, failing := <-arrives
+		if !failing {
+			forward(rw)
+			return
+		}
+		if arrived {
 			forward(httptest.NewRecorder())
 		}
 		http.Error(rw, "the node has hung up", http.StatusBadGateway)
@@ -424,6 +429,17 @@ func (m *team) lostResponse() {
 	m.shows(".toast", "Saved 2 changes")
 	m.expectFile("/l/a", "2")
 	m.expectMissing("/l/b")
+
+	// A deletion leaves no rev to look for, so only the second attempt can tell.
+	m.set("/l/c", "1")
+	m.click(".pane button", "Edit values")
+	m.click(rowOf("/l/c")+" button", "Delete")
+	arrives <- true
+	m.saveTable(1)
+	m.click("dialog button", "Close")
+	close(arrives)
+	m.saveTable(1)
+	m.shows("dialog .note.bad", "The files already have these changes")
 }
 
 // setFiles creates n files in dir, from f0000 on.

@@ -180,6 +180,7 @@ export class Review {
     if (files) await Promise.all(steps.map((step, i) => this.compare(step, files[i])))
     this.draw()
     this.list.focus()
+    if (!this.steps.length) throw new Error('The files already have these changes.')
     const n = this.conflicts.size
     const advice = n ? `Resolve the ${n > 1 ? `${n} conflicts` : 'conflict'} above, and save again.` : 'Save again.'
     throw new Error(`Nothing was saved, because someone else was faster. ${advice}`)
