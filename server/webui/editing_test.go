@@ -80,7 +80,7 @@ func (m *team) revokedToken() {
 	m.expectFile("/one/a", "typed on")
 }
 
-// shallowToken logs in with the rule of a program under exec, and then with one that may write.
+// shallowToken logs in with the rule of a program under exec, and then with a rule that may write.
 func (m *team) shallowToken() {
 	m.transact("/app/env/PORT=80 /app/env/sub/x=1")
 	m.set("/ctl/access/app", "read /app/env/*\nlock exec.app.env\ntoken "+access.HashToken("app")+"\n")
@@ -129,7 +129,7 @@ func (m *team) phone() {
 	m.click(".tree .row", "phone")
 	m.shows(".entries tr", "a20")
 
-	// The hint is what a finger meets at the lower edge of the list, until the list ends.
+	// The hint covers the lower edge of the list, until the list ends.
 	const hint = `(list => {
 		const box = list.getBoundingClientRect()
 		return document.elementFromPoint(box.x + 50, box.bottom - 8) === list

@@ -119,7 +119,7 @@ type firefox struct {
 	in   *bufio.Reader
 }
 
-// firefoxPrefs let Firefox choose the port of Marionette, and turn off all that would use the network.
+// firefoxPrefs let Firefox choose the port of Marionette, and turn off the features that use the network.
 var firefoxPrefs = object{
 	"marionette.port":                            0,
 	"network.dns.disabled":                       true,

@@ -379,7 +379,7 @@ func (m *team) focusedField() {
 	m.expectFile("/f/a", "2")
 }
 
-// tooLarge exceeds the limit of a transaction, and then that of a request.
+// tooLarge exceeds the store's limit for a transaction, and then the limit for a request.
 func (m *team) tooLarge() {
 	m.set("/big/small", "1")
 	for i := range 13 {
@@ -430,7 +430,7 @@ func (m *team) lostResponse() {
 	m.expectFile("/l/a", "2")
 	m.expectMissing("/l/b")
 
-	// A deletion leaves no rev to look for, so only the second attempt can tell.
+	// A deletion leaves no rev to look for, so only the second attempt finds the outcome.
 	m.set("/l/c", "1")
 	m.click(".pane button", "Edit values")
 	m.click(rowOf("/l/c")+" button", "Delete")

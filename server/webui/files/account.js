@@ -79,7 +79,7 @@ async function identify() {
 }
 
 /**
- * accessNote says why the user can't save drafts, and offers a login. It returns null if the user can.
+ * accessNote names the missing right or login, and offers a login. It returns null if the user may save.
  * @param {string[]} paths of the drafts
  */
 export function accessNote(paths) {

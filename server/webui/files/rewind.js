@@ -1,4 +1,4 @@
-// The way to a restore from the present page of a directory: it asks for the time first.
+// The restore of a directory, for a user who has not gone back in time. It asks for the time first.
 
 import { ask, field } from './dialogs.js'
 import { h } from './dom.js'

@@ -142,7 +142,7 @@ export class Row {
     this.table.moveOn(this.field)
   }
 
-  // reveal shows a hidden value, or one that is too large for the table to have read.
+  // reveal shows a hidden value, or reads a large value.
   async reveal() {
     try {
       if (this.isUnread()) {

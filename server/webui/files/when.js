@@ -36,7 +36,7 @@ export function parseWhen(text, present = now()) {
 /** @param {number} time */
 const valid = (time) => (time > 0 ? { time } : null)
 
-// revOf returns the rev of a result of parseWhen. It throws if there is none.
+// revOf returns the rev of a result of parseWhen. It throws if the history lacks that rev.
 /** @param {When} when */
 export async function revOf({ rev, time }) {
   if (rev !== undefined) return api.checkRev(rev).then(() => rev)
