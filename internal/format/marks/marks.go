@@ -1,0 +1,28 @@
+// Package marks (internal to doozer) has the marks that commands put into the reason of a change.
+// tree.Reason writes those of a change that takes several revs.
+//
+// The web UI gets the patterns from the node, so they must also be valid in JavaScript.
+package marks
+
+import "regexp"
+
+// The marks at the end of a reason. The first submatch is the text before the mark. Continues comes
+// after Part.
+var (
+	// Part also matches the number of the transaction, and the rev of the first one.
+	Part = regexp.MustCompile(`^(?:([\s\S]*) )?\(part (\d{1,9}), since rev (\d{1,18})\)$`)
+	// Continues also matches the name of the operation.
+	Continues = regexp.MustCompile(`^(?:([\s\S]*) )?\((apply /.*|access apply|cp|del|load|mv|revert|undo) continues\)$`)
+)
+
+// Undo matches what OfUndo returns, and a colon with the user's text after it. The submatches are
+// the word for a partial undo, the revs, and that text. Stored reasons also have "partly".
+var Undo = regexp.MustCompile(`^(partial |partly )?undo rev (\d[-\d .]*)(?:: ([\s\S]*))?$`)
+
+// OfUndo returns the reason of an undo. revs has revs and ranges, separated by spaces.
+func OfUndo(revs string, partial bool) string {
+	if partial {
+		return "partial undo rev " + revs
+	}
+	return "undo rev " + revs
+}
