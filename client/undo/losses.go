@@ -41,6 +41,20 @@ func (c Change) replaces(earlier Change) bool { return c.who == earlier.who && c
 // Losses has the changes that a plan discards, by path and oldest first.
 type Losses map[string][]Change
 
+// Harmless reports whether a revert of path discards only what its caller, who has that identity,
+// must have in mind: the caller's own changes, or the last change of the one file at path.
+func (l Losses) Harmless(path, identity string) bool {
+	if last := l[path]; len(l) == 1 && len(last) == 1 && last[0].Earlier == 0 {
+		return true
+	}
+	for _, changes := range l {
+		if slices.ContainsFunc(changes, func(c Change) bool { return identity == "" || c.Author != identity }) {
+			return false
+		}
+	}
+	return true
+}
+
 // conflict is a file whose changes a plan discards.
 type conflict struct {
 	since int64        // the rev of the first change that may be lost

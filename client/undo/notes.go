@@ -25,6 +25,7 @@ const (
 	PartOfChange              // Revs, Whole
 	PartsLost                 // Revs
 	Unfinished                // Revs
+	DeletedEarlier            // Paths
 )
 
 // Note is something that a plan leaves out.
@@ -34,6 +35,12 @@ type Note struct {
 	Files       int
 	Live        []livestate.Kind
 	Revs, Whole tree.Revs
+}
+
+// Omits reports whether n names something that the plan is known to leave out. The other notes say
+// only where it has looked.
+func (n Note) Omits() bool {
+	return n.Kind != SkippedExcepted && n.Kind != SearchedWritable && n.Kind != Unfinished
 }
 
 func (n Note) String() string {
@@ -58,6 +65,8 @@ func (n Note) String() string {
 		return fmt.Sprintf("%s was not deleted: %s needs it", n.Paths[0], n.Live[0])
 	case KeptSequence:
 		return n.Paths[0] + " was not changed: a sequence never goes back"
+	case DeletedEarlier:
+		return "omitted what was deleted earlier: " + SomeAndMore(n.Paths, 3)
 	case PartOfChange:
 		return partOf(n.Revs, n.Whole)
 	case PartsLost:

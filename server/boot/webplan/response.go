@@ -18,9 +18,15 @@ import (
 // response is a plan. Its steps are in the order of the transaction.
 type response struct {
 	// Revs are the revs of an undo, as arguments of the command.
-	Revs    string   `json:"revs,omitempty"`
+	Revs string `json:"revs,omitempty"`
+	// Message is the reason that the history should record for an undo.
+	Message string   `json:"message,omitempty"`
 	Notes   []string `json:"notes,omitempty"`
-	Refusal *refusal `json:"refusal,omitempty"`
+	// Partial reports that the steps may not be all that the user has asked for.
+	Partial bool `json:"partial,omitempty"`
+	// Harmless reports that the lost changes need no warning. See undo.Losses.Harmless.
+	Harmless bool     `json:"harmless,omitempty"`
+	Refusal  *refusal `json:"refusal,omitempty"`
 	// Guard is a directory in which nothing may have changed since a rev. It replaces the
 	// conditions on the files below it.
 	Guard *guard `json:"guard,omitempty"`
@@ -74,6 +80,12 @@ const (
 type partError refusal
 
 func (e *partError) Error() string { return e.Text }
+
+// omit adds notes about files that r leaves out.
+func (r *response) omit(notes ...string) {
+	r.Notes = append(r.Notes, notes...)
+	r.Partial = r.Partial || len(notes) > 0
+}
 
 // refuse makes err the reason why r has no steps.
 func (r *response) refuse(err error) {

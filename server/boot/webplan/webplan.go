@@ -3,7 +3,8 @@
 // It runs package undo, like the command line, as a client that reaches its own node in memory
 // with the caller's credentials. So every read passes the gate, and is limited and audited as
 // usual. The node writes nothing and keeps no state: the page shows the steps, and sends them as
-// one transaction.
+// one transaction. A plan also says whether it leaves something out, and whether its losses need a
+// warning.
 //
 // A plan counts as a request of the caller, until its response is sent. If it needs more memory
 // than one request may have, or more than one transaction, the page shows the command instead.
@@ -22,6 +23,7 @@ import (
 	"github.com/doozer-store/doozer/client/fileset"
 	"github.com/doozer-store/doozer/client/tree"
 	"github.com/doozer-store/doozer/client/undo"
+	"github.com/doozer-store/doozer/internal/format/marks"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server"
 	"github.com/doozer-store/doozer/server/httpapi"
@@ -86,10 +88,14 @@ func (p Planner) run(ctx context.Context, j *job, memory *memory) error {
 	j.now = tree.Moment{DB: db, Rev: rev, Reserve: memory.reserve}
 	permit := p.Node.Gate().Permit(ctx)
 	j.mayWrite = func(path string) bool { return permit.Write(path) == nil }
-	if j.Undo != nil {
+	switch {
+	case j.Undo != nil:
 		return j.undo(ctx)
+	case j.To != 0:
+		return j.revert(ctx)
 	}
-	return j.revert(ctx)
+	_, err = j.noteHidden(ctx)
+	return err
 }
 
 // job makes one plan.
@@ -108,10 +114,14 @@ func (j *job) undo(ctx context.Context) error {
 	}
 	u, err := j.planner.Undo(ctx, j.now, j.Undo, opts)
 	j.out.Revs = u.Revs.String()
-	if err != nil {
-		return err
+	if err == nil && j.Path != "" {
+		err = j.planner.NoteDeleted(ctx, j.now, u, j.Path)
 	}
-	return j.finish(ctx, u.Result, u.Lost, tree.Guard{})
+	if err == nil {
+		err = j.finish(ctx, u.Result, u.Lost, tree.Guard{})
+	}
+	j.out.Message = marks.OfUndo(j.out.Revs, j.out.Partial)
+	return err
 }
 
 func (j *job) revert(ctx context.Context) error {
@@ -131,24 +141,44 @@ func (j *job) revert(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	sight, err := tree.SightOf(ctx, db)
+	for _, path := range j.Skip {
+		delete(lost, path)
+	}
+	self, err := db.Self(ctx)
 	if err != nil {
 		return err
 	}
-	if sight.MayHide(j.Path) {
-		r.Notes = append(r.Notes, undo.Note{Kind: undo.SkippedExcepted})
+	j.out.Harmless = lost.Harmless(j.Path, self.Identity)
+	j.out.omit(was.Skipped.Lines()...)
+	sight, err := j.noteHidden(ctx)
+	if err != nil {
+		return err
 	}
-	if sight.Excepts || was.Skipped.Any() { // the node would deny the guard, or a busy file would break it
+	if sight.Excepts || was.Skipped.Any() || len(j.Skip) > 0 { // the node would deny the guard, or a busy file would break it
 		r.Guard = tree.Guard{}
 	}
-	j.out.Notes = was.Skipped.Lines()
 	return j.finish(ctx, r.Result, lost, r.Guard)
+}
+
+// noteHidden adds a note if the caller's rule may hide files of j.Path.
+func (j *job) noteHidden(ctx context.Context) (*tree.Sight, error) {
+	sight, err := tree.SightOf(ctx, j.now.DB)
+	if err == nil && sight.MayHide(j.Path) {
+		j.out.omit(undo.Note{Kind: undo.SkippedExcepted}.String())
+	}
+	return sight, err
 }
 
 // finish converts a result to the response.
 func (j *job) finish(ctx context.Context, r undo.Result, lost undo.Losses, g tree.Guard) error {
 	for _, n := range r.Notes {
 		j.out.Notes = append(j.out.Notes, n.String())
+		j.out.Partial = j.out.Partial || n.Omits()
+	}
+	j.out.Partial = j.out.Partial || j.Mine
+	if len(j.Skip) > 0 {
+		j.out.omit("left out " + undo.SomeAndMore(j.Skip, 3))
+		r.Plan = slices.DeleteFunc(r.Plan, func(d tree.Difference) bool { return slices.Contains(j.Skip, d.Name) })
 	}
 	var forbidden []string
 	plan := slices.DeleteFunc(r.Plan, func(d tree.Difference) bool {
@@ -163,7 +193,7 @@ func (j *job) finish(ctx context.Context, r undo.Result, lost undo.Losses, g tre
 		if !j.Mine {
 			return &partError{text, offerMine}
 		}
-		j.out.Notes = append(j.out.Notes, text)
+		j.out.omit(text)
 	}
 	limit, err := j.now.DB.MaxTxnBytes(ctx)
 	if err != nil {
