@@ -22,7 +22,7 @@ var (
 var comment = regexp.MustCompile(`(?m)^ *(?:/\*\*(?:[^*]|\*+[^*/])*\*+/|//.*)\n`)
 
 // styles lists the style sheets. Later ones override earlier ones.
-var styles = []string{"base.css", "files.css", "table.css", "cluster.css", "overview.css", "frame.css"}
+var styles = []string{"base.css", "files.css", "table.css", "cluster.css", "overview.css", "changes.css", "frame.css"}
 
 // bundle joins modules into one script.
 type bundle struct {

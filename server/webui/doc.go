@@ -18,6 +18,8 @@
 //   - Views: overview.js, changes.js, change.js, pane.js, nodes.js, locks.js,
 //     services.js, redis.js and rings.js. In the pane, entries.js lists a directory,
 //     and rollout.js the programs that use it.
+//   - Changes: grouping.js joins the parts of a change, and finds its undo. cards.js draws it, with
+//     the lines from summary.js. filter.js and selection.js belong to the list.
 //   - Verdicts: members.js judges nodes. attention.js draws the problems, and verdict.js
 //     sums them up. The rules for programs are in client/inspect.
 //   - Frame: side.js, time.js, navigation.js and account.js surround the views.
@@ -25,7 +27,8 @@
 //   - Names: etcd.js decodes the keys and callers of the etcd port, paths.js shows
 //     paths and keys, and nearkey.js finds the key that a path has missed.
 //   - Writes: editor.js saves, restore.js gets the plan of an undo, preview.js shows it, and
-//     undo.js confirms it. gaps.js names the files that don't go back far enough.
+//     confirm.js asks. undo.js has the questions, and busy.js names the files that
+//     change meanwhile. gaps.js names the files that don't go back far enough.
 //     directory.js deletes and exports a directory. Every write has a condition on the
 //     files that it changes. drafts.js keeps unsaved text, and merge.js merges it.
 //   - Several values: table.js edits a directory, with a row.js for each file, and review.js
@@ -48,6 +51,7 @@
 //	DOOZER_TEST_TIER=2 go test ./server/webui -run TestTeamwork/slowSave
 //
 // If DOOZER_SCREENSHOTS names a directory, they write screenshots there: dark, light and in phone width.
+// TestPicture then also makes docs/page.png.
 // In the long tier, login_test.go puts nginx and oauth2-proxy in front of the nodes, and
 // firefox_test.go edits in Firefox.
 //

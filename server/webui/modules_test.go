@@ -92,24 +92,31 @@ func (w *world) livestate() {
 func (w *world) summaries() {
 	for _, c := range []struct{ before, after, want string }{
 		{"12", "20", "12 → 20"},
-		{"a=1\nworkers=12\n", "a=1\nworkers=20\n", "workers 12 → 20"},
-		{"db:\n  pool: 4\npool: 1\n", "db:\n  pool: 5\npool: 1\n", "db.pool 4 → 5"},
-		{`{"a":{"n":12345678901234567890}}`, `{"a": {"n": 12345678901234567891}}`, "a.n 12345678901234567890 → 12345678901234567891"},
-		{`{"zones":["a","c"]}`, `{"zones":["a","b","c"]}`, `zones "b"`},
-		{"a: 1\nb: 2\n", "b: 2\na: 1\n", "only spacing or order changed"},
-		{"password: old", "password: new", "password value hidden"},
-		{"export DB_PASS=a\nexport N=1", "export DB_PASS=b\nexport N=2", "DB_PASS value hiddenN 1 → 2"},
+		{"5432\n", "5432", "-5432|+5432 (no newline at the end)"},
+		{"a=1\nworkers=12\n", "a=1\nworkers=20\n", " a=1|-workers=12|+workers=20"},
+		{"db:\n  a: 1\n  b: 1\n  pool: 4\nc: 1\nd: 1\n", "db:\n  a: 1\n  b: 1\n  pool: 5\nc: 1\nd: 1\n", " db:||   b: 1|-  pool: 4|+  pool: 5| c: 1"},
+		{`{"n":12345678901234567890}`, `{"n": 12345678901234567891}`, ` {|-  "n": 12345678901234567890|+  "n": 12345678901234567891| }`},
+		{`{"n":1}`, `{"n": 1}`, "the same JSON, with other whitespace"},
+		{"a: 1\nb: 2\n", "b: 2\na: 1\n", "-a: 1| b: 2|+a: 1"},
+		{"a\nb\nc\nd\n", "e\nf\ng\nh\n", "-a|-b||+e|+f|and 4 more changed lines"},
+		{"a\nb\nc\nd\n", "e\n", "-a|-b|-c||+e|and 1 more changed line"},
+		{"web:1@sha256:a", "mailto:ann@example.com", "web:1@sha256:a → mailto:ann@example.com"},
+		{"password: old", "password: new", "value hidden"},
+		{"export DB_PASS=a\nexport N=1", "export DB_PASS=a\nexport N=2", "value hidden"},
 		{"requirepass old", "requirepass new", "value hidden"},
-		{"db: pg://ann:old@h", "db: pg://h", "db value hidden"},
-		{"token: |\n  a", "token: |\n  a\n  b", "token value hidden"},
-		{"[secrets]\ndb=old", "[secrets]\ndb=new", "secrets.db value hidden"},
-		{"- name: PASSWORD\n  value: old", "- name: PASSWORD\n  value: new", "value value hidden"},
+		{"db: pg://ann:old@h", "db: pg://h", "value hidden"},
+		{"", "jdbc:oracle:thin:scott/tiger@db", "value hidden"},
+		{"", "smtp://ann@example.com:new@h", "value hidden"},
+		{"", `{"stripeKey": "new"}`, "value hidden"},
+		{"token: |\n  a", "token: |\n  a\n  b", "value hidden"},
+		{"[secrets]\ndb=old", "[secrets]\ndb=new", "value hidden"},
+		{"- name: PASSWORD\n  value: old", "- name: PASSWORD\n  value: new", "value hidden"},
 		{"", "-----BEGIN PRIVATE KEY-----\nabc=\n", "value hidden"},
 		{"\x00", "\x00\x01", "1 byte → 2 bytes of binary data"},
 	} {
 		var got string
-		w.call("summary", fmt.Sprintf("m.summaryView(m.summarize(...[%s, %s].map(t => new TextEncoder().encode(t)))).textContent",
-			quote(c.before), quote(c.after)), &got)
+		w.call("summary", fmt.Sprintf(`[...m.summaryView(m.summarize(...[%s, %s].map(t => new TextEncoder().encode(t)))).querySelectorAll('div:not(.diff)')]
+			.map(e => (e.dataset.op ?? '') + e.textContent).join('|')`, quote(c.before), quote(c.after)), &got)
 		if got != c.want {
 			w.t.Errorf("%q to %q: got %q, want %q", c.before, c.after, got, c.want)
 		}

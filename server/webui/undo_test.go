@@ -63,10 +63,10 @@ func (w *world) undo() {
 	w.shows("dialog", "Someone has just changed", "4 → 1")
 	w.expectFile("/undo/new", "new")
 	w.click("dialog button.main", "Undo")
-	w.shows(".toast", "undone")
+	w.shows(".toast", "Some of the files are restored") // the sequence stays
 	w.expectFile("/undo/a", "x: 1\ny: 1\n")
 	// The reason of the undone change is not copied, because it may have the mark of an apply.
-	if f := w.expectFile("/undo/b", "1"); f.Message != fmt.Sprintf("undo rev %d: too many", rev) {
+	if f := w.expectFile("/undo/b", "1"); f.Message != fmt.Sprintf("partial undo rev %d: too many", rev) {
 		w.t.Errorf("the reason is %q", f.Message)
 	}
 	w.expectFile("/undo/gone", "old")

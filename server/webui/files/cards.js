@@ -1,9 +1,10 @@
-// A card describes one transaction: who changed what, and why.
+// A card describes one change: who changed what, and why.
 
 import { h, name, prose } from './dom.js'
 import { spoken } from './etcd.js'
 import { on } from './feed.js'
 import { clock, common, count, roughlyAgo, size, stamp, who } from './format.js'
+import { isUndone, offersRedo } from './grouping.js'
 import { byPeople } from './livestate.js'
 import { must } from './narrow.js'
 import { nameBelow, pathName } from './paths.js'
@@ -15,23 +16,26 @@ import { sidesOf } from './versions.js'
 
 /** @import { Change, Txn } from '../types/api.js' */
 /** @import { Child } from '../types/elements.js' */
+/** @import { Grouped } from './grouping.js' */
+/** @import { Selection } from './selection.js' */
 /** @import { Summary } from './summary.js' */
 
 /** @typedef {{ isNew?: boolean, failed?: boolean, summary?: Summary }} Detail */
 
 const files = 3 // per card
+const lines = { alone: 6, several: 2 } // changed lines of each file
 const largest = 64 << 10 // bytes of a value that a card summarizes
 const remembered = 2000 // summaries
 
 /** @type {Map<string, Detail>} */
-const details = new Map() // by rev and path
+const details = new Map() // by rev, lines and path
 on('reset', () => details.forEach((detail, key) => detail.failed && details.delete(key)))
 on('store', () => details.clear())
 
 // detailOf returns what is known of a change. It calls redraw when it has read more.
-/** @param {Change} change @param {() => void} redraw @returns {Detail} */
-function detailOf(change, redraw) {
-  const key = `${change.rev} ${change.path}`
+/** @param {Change} change @param {number} most lines @param {() => void} redraw @returns {Detail} */
+function detailOf(change, most, redraw) {
+  const key = `${change.rev} ${most} ${change.path}`
   if (change.del) return {}
   if (secret.test(spoken(change.path))) return { summary: 'value hidden' }
   if (change.len > largest) return { summary: size(change.len) }
@@ -41,7 +45,7 @@ function detailOf(change, redraw) {
   details.set(key, detail)
   sidesOf(change)
     .then(
-      ({ before, after }) => Object.assign(detail, { isNew: !before, summary: summarize(before, after) }),
+      ({ before, after }) => Object.assign(detail, { isNew: !before, summary: summarize(before, after, most) }),
       () => Object.assign(detail, { failed: true, summary: size(change.len) }),
     )
     .then(redraw)
@@ -75,59 +79,106 @@ export function headline({ author, changes }, { created = false, show = pathLink
 export const mayUndo = (txn) =>
   !place.at && txn.changes.some(({ path, message }) => byPeople(path, message) && mayWrite(path))
 
-/** @param {Txn} txn @param {string} spec @param {string} label */
-export const undoButton = (txn, spec, label) => mayUndo(txn) && h(spec, { onclick: () => askUndo(txn) }, label)
+// undoButton returns the button that undoes a change. For an undo, it says Redo.
+/** @param {Grouped} change @param {string} spec @param {string} label */
+export function undoButton(change, spec, label) {
+  const redo = offersRedo(change)
+  return mayUndo(change) && h(spec, { onclick: () => askUndo(change, redo) }, redo ? 'Redo' : label)
+}
 
-// card returns the card of a transaction. repeats is the number of similar ones
-// before it that have no card.
-/** @param {Txn} txn @param {number} repeats @param {() => void} redraw */
-export function card(txn, repeats, redraw) {
-  const { changes } = txn
-  const shown = changes
-    .slice(0, changes.length > files + 1 ? files : undefined)
-    .map((change) => ({ ...change, isNew: change.created === change.rev, ...detailOf(change, redraw) }))
+// marksView says what a change has undone, whether it is undone itself, and whether parts are missing.
+/** @param {Grouped} change */
+export function marksView(change) {
+  const { undo, isRedo, undone, revs, parts } = change
+  /** @param {string} spec @param {number} rev @param {boolean} partial @param {string} text @param {...Child} more */
+  const tag = (spec, rev, partial, text, ...more) =>
+    h(spec, { href: link({ rev }) }, partial ? `Partly ${text.toLowerCase()}` : text, more)
+  const did = isRedo ? 'Redid what was undone in' : 'Undid'
+  const done = offersRedo(change) ? 'Redone' : 'Undone'
+  const tags = [
+    undo && tag('a.tag', undo.ranges[0][0], undo.partial, `${did} rev ${undo.revs.replaceAll(' ', ', ')}`),
+    undone &&
+      tag(
+        'a.tag.past',
+        undone.by.rev,
+        undone.partial,
+        done,
+        ' by ',
+        name(who(undone.by.author)),
+        ` in rev ${undone.by.rev}`,
+      ),
+    revs.length < parts && h('span.tag.past', null, 'Only a part of a larger change'),
+  ]
+  return tags.some(Boolean) && h('p.marks', null, tags)
+}
+
+// filesView returns the first files of a change with their summaries, and whether all are new.
+/** @param {Txn} txn @param {() => void} redraw */
+function filesView({ rev, changes }, redraw) {
+  const several = changes.length > 1
+  const shown = changes.slice(0, changes.length > files + 1 ? files : undefined).map((change) => ({
+    ...change,
+    isNew: change.created === change.rev,
+    ...detailOf(change, several ? lines.several : lines.alone, redraw),
+  }))
   const dir = common(changes.map((change) => change.path))
   /** @param {Change & Detail} change */
   const file = ({ path, del, summary }) =>
     h(
       'div.file',
       null,
-      changes.length > 1 && h(`a.name${del ? '.deleted' : ''}`, { href: link({ path }) }, nameBelow(dir, path)),
-      summary && summaryView(summary, changes.length > 1 ? 1 : 3),
+      several && h(`a.name${del ? '.deleted' : ''}`, { href: link({ path }) }, nameBelow(dir, path)),
+      summary && summaryView(summary),
     )
-  const address = link({ rev: txn.rev })
+  const rest = changes.length - shown.length
+  return {
+    created: !rest && shown.every((change) => change.isNew),
+    view: [
+      h('div.files', null, shown.filter((change) => several || change.summary).map(file)),
+      rest > 0 && h('a.rest', { href: link({ rev }) }, `and ${count(rest, 'more file')}`),
+    ],
+  }
+}
+
+// card returns the card of a change. repeats is the number of similar ones before it that have no
+// card. when formats its time.
+/**
+ * @param {Grouped & { repeats?: number }} change
+ * @param {{ redraw: () => void, when?: (time: string) => string, selection?: Selection }} list
+ */
+export function card(change, { redraw, when = place.at ? clock : roughlyAgo, selection }) {
+  const { rev, revs, time, repeats = 0 } = change
+  const { created, view } = filesView(change, redraw)
+  const undoable = !isUndone(change) && mayUndo(change)
+  const history = link({ path: change.changes[0].path, tab: 'history' })
   return h(
-    'article.change',
-    { 'data-key': txn.rev },
-    avatar(txn.author),
+    `article.change${isUndone(change) ? '.undone' : ''}`,
+    { 'data-key': rev },
+    h('div.sender', null, avatar(change.author), undoable && selection && h('label', null, selection.checkbox(rev))),
     h(
       'div.what',
       null,
-      h(
-        'p',
-        null,
-        headline(txn, { created: shown.length === changes.length && shown.every((change) => change.isNew) }),
-      ),
-      txn.reason && prose(txn.reason, 'p.message'),
-      h('div.files', null, shown.filter((change) => changes.length > 1 || change.summary).map(file)),
-      shown.length < changes.length &&
-        h('a.rest', { href: address }, `and ${count(changes.length - files, 'more file')}`),
-      repeats > 0 &&
-        h(
-          'a.rest',
-          { href: link({ path: changes[0].path, tab: 'history' }) },
-          `and ${count(repeats, 'earlier change')} of this file`,
-        ),
+      h('p', null, headline(change, { created })),
+      change.reason && prose(change.reason, 'p.message'),
+      marksView(change),
+    ),
+    h(
+      'div.values',
+      null,
+      view,
+      repeats > 0 && h('a.rest', { href: history }, `and ${count(repeats, 'earlier change')} of this file`),
     ),
     h(
       'div.aside',
       null,
       h(
         'a.when',
-        { href: address, title: `${stamp(txn.time)}, rev ${txn.rev}. Show all differences` },
-        place.at ? clock(txn.time) : roughlyAgo(txn.time),
+        { href: link({ rev }), title: `${stamp(time)}. Show all differences` },
+        h('span', null, when(time)),
+        ' ',
+        h('span', null, revs.length > 1 ? `${revs.length} revs from ${rev}` : `rev ${rev}`),
       ),
-      undoButton(txn, 'button.small', 'Undo'),
+      undoable && undoButton(change, 'button.small', 'Undo'),
     ),
   )
 }

@@ -1,28 +1,43 @@
 // The view of one change, with all its differences.
 
 import * as api from './api.js'
-import { avatar, headline, undoButton } from './cards.js'
+import { avatar, headline, marksView, undoButton } from './cards.js'
 import { longList } from './dialogs.js'
 import { diffView } from './diffview.js'
-import { fill, h, patch, prose } from './dom.js'
+import { fill, h, patch, prose, soon } from './dom.js'
 import { on } from './feed.js'
 import { clock, stamp } from './format.js'
+import { changeAt, isUndone } from './grouping.js'
+import { people } from './journal.js'
 import { asFailure } from './narrow.js'
 import { pathName } from './paths.js'
 import { go, link, place } from './place.js'
 import { sidesOf } from './versions.js'
 import { copyButton, emptyView } from './view.js'
 
-/** @import { Change, Txn } from '../types/api.js' */
+/** @import { Change, Failure, Txn } from '../types/api.js' */
 /** @import { View } from './view.js' */
 
 const mostShown = 200 // files of a transaction, until the user asks for more
 
-// txnAt returns the transaction with a rev, or null if the history does not have it.
-/** @param {number} rev */
-export async function txnAt(rev) {
+// txnAt returns the transaction with a rev. If the log lacks it, it throws why.
+/** @param {number} rev @returns {Promise<Txn>} */
+async function txnAt(rev) {
   const changes = await api.log({ glob: api.scope(), from: rev, to: rev, thinned: true })
-  return changes.length ? { ...changes[0], changes: [...changes] } : null
+  if (changes.length) return { ...changes[0], changes: [...changes] }
+  throw Object.assign(new Error(), { code: rev <= changes.oldest ? 'TOO_LATE' : 'NO_REV' })
+}
+
+/** @param {number} rev @param {Failure} error */
+function missingView(rev, { code, message }) {
+  if (code === 'TOO_LATE')
+    return emptyView(
+      `The history no longer has all of rev ${rev}`,
+      'It has dropped this change, or a part of it, so it can’t be undone. ',
+      'The history of a single file may still have that file’s part.',
+    )
+  if (message) return emptyView(`Rev ${rev} can’t be read`, message)
+  return emptyView(`There is no change with rev ${rev}`, 'It does not exist, or this token may not read its files.')
 }
 
 /** @returns {View} */
@@ -38,40 +53,47 @@ export function changeView() {
     fill(element)
     const result = await txnAt(rev).catch(asFailure)
     if (place.rev !== rev) return
-    const found = result && 'changes' in result
-    failed = !found
-    shown = found ? result : null
-    if (found) return fill(element, fill(head, header(result)), differences(result))
-    const why = !result
-      ? 'It does not exist, or this token may not read its files.'
-      : result.code === 'TOO_LATE'
-        ? 'It is older than the history.'
-        : result.message
-    fill(element, emptyView(`There is no change with rev ${rev}`, why))
+    shown = 'changes' in result ? result : null
+    failed = !shown
+    fill(element, 'changes' in result ? [fill(head, header(result)), differences(result)] : missingView(rev, result))
   }
-  on('rights', () => shown && patch(head, header(shown)))
+  const redraw = soon(() => shown && element.isConnected && patch(head, header(shown)))
+  on('rights', redraw)
+  people.listeners.add(redraw)
   on('reset', () => element.isConnected && failed && show())
   on('store', () => element.isConnected && go({ view: 'overview' }, { replace: true })) // the rev has another meaning now
   return { element, show, moved: (before) => (place.rev !== before.rev || place.at !== before.at) && show() }
 }
 
 /** @param {Txn} txn */
-const header = (txn) => [
-  avatar(txn.author),
-  h(
-    'div',
-    null,
-    h('h1', null, headline(txn)),
-    txn.reason && prose(txn.reason, 'p.message'),
+function header(txn) {
+  const change = changeAt(people.txns, txn, place.at)
+  const others = change.revs.filter((rev) => rev !== txn.rev)
+  const links = others.map((rev, i) => [i > 0 && ', ', h('a', { href: link({ rev }) }, rev)])
+  return [
+    avatar(txn.author),
     h(
-      'p.dim.number',
+      'div',
       null,
-      h('time', { datetime: txn.time, title: stamp(txn.time) }, clock(txn.time)),
-      ` · rev ${txn.rev}`,
+      h('h1', null, headline(txn)),
+      change.reason && prose(change.reason, 'p.message'),
+      h(
+        'p.dim.number',
+        null,
+        h('time', { datetime: txn.time, title: stamp(txn.time) }, clock(txn.time)),
+        ` · rev ${txn.rev}`,
+      ),
+      others.length > 0 && h('p.parts', null, 'This is one part of a change. The others have the revs ', links, '.'),
+      marksView(change),
     ),
-  ),
-  h('div.buttons', null, copyButton(location.href, 'Copy link'), undoButton(txn, 'button.main', 'Undo this')),
-]
+    h(
+      'div.buttons',
+      null,
+      copyButton(location.href, 'Copy link'),
+      undoButton(change, isUndone(change) ? 'button' : 'button.main', 'Undo this'),
+    ),
+  ]
+}
 
 /** @param {Txn} txn */
 const differences = ({ changes }) => longList(changes, difference, mostShown)

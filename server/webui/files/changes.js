@@ -4,43 +4,70 @@ import * as api from './api.js'
 import { card } from './cards.js'
 import { h, paced, patch, soon } from './dom.js'
 import { on, onPoll } from './feed.js'
-import { who } from './format.js'
+import { filtered, filterForm, isFiltered } from './filter.js'
+import { clock, count, date, minute, now, who } from './format.js'
+import { grouped, isUndone } from './grouping.js'
 import { Journal, people } from './journal.js'
 import { byPeople, ofPrograms } from './livestate.js'
 import { link, place } from './place.js'
+import { Selection } from './selection.js'
 import { heading, reachNote, thinnedNote } from './view.js'
 
-/** @import { Gap, Txn } from '../types/api.js' */
+/** @import { Gap } from '../types/api.js' */
+/** @import { Grouped } from './grouping.js' */
 /** @import { View } from './view.js' */
 
+/** @typedef {Grouped & { repeats?: number, from?: number }} Listed from is the rev of the first repeat */
+
 const step = 25 // cards
-const longestRun = 3 // similar transactions that get a card each
+const longestRun = 3 // similar changes that get a card each
+const dayName = new Intl.DateTimeFormat('en-GB', { dateStyle: 'full' })
 
-// similar reports whether two transactions look like a program rewriting its file.
-/** @param {Txn} a @param {Txn} b */
+/** @param {{ time: string }} change */
+const dayOf = ({ time }) => date(new Date(time))
+
+/** @param {Grouped} change */
+const isPlainWrite = ({ changes, undo, undone }) => changes.length === 1 && !changes[0].del && !undo && !undone
+
+// similar reports whether two changes look like a program rewriting its file.
+/** @param {Grouped} a @param {Grouped} b */
 const similar = (a, b) =>
-  a.changes.length === 1 &&
-  b.changes.length === 1 &&
+  isPlainWrite(a) &&
+  isPlainWrite(b) &&
   a.changes[0].path === b.changes[0].path &&
-  !a.changes[0].del &&
-  !b.changes[0].del &&
   who(a.author) === who(b.author) &&
-  a.reason === b.reason
+  a.reason === b.reason &&
+  dayOf(a) === dayOf(b)
 
-// cardsOf returns the cards of the newest transactions up to the selected rev, whether
-// the journal has more, and the index of the oldest transaction that they show.
-/** @param {Journal} journal @param {number} most @param {() => void} redraw */
-export function cardsOf({ txns }, most, redraw) {
-  const cards = []
-  let i = txns.findLastIndex((txn) => !place.at || txn.rev <= place.at)
-  while (i >= 0 && cards.length < most) {
-    let run = 1
-    while (i - run >= 0 && similar(txns[i], txns[i - run])) run++
-    if (run <= longestRun) run = 1
-    cards.push(card(txns[i], run - 1, redraw))
-    i -= run
+// folded yields only the first of many similar changes.
+/** @param {Iterable<Grouped>} changes @returns {Generator<Listed, undefined>} */
+export function* folded(changes) {
+  /** @type {Grouped[]} */
+  let run = []
+  const fold = () => (run.length > longestRun ? [{ ...run[0], repeats: run.length - 1, from: run.at(-1)?.rev }] : run)
+  for (const change of changes) {
+    if (run.length && !similar(run[0], change)) {
+      yield* fold()
+      run = []
+    }
+    run.push(change)
   }
-  return { cards, more: i >= 0, shownFrom: i + 1 }
+  yield* fold()
+}
+
+/** @param {string} time */
+function dayTitle(time) {
+  const today = new Date(now())
+  const yesterday = new Date(today.getFullYear(), today.getMonth(), today.getDate() - 1)
+  return { [date(today)]: 'Today', [date(yesterday)]: 'Yesterday' }[dayOf({ time })] ?? dayName.format(new Date(time))
+}
+
+// searchNote says how far the filter has looked.
+/** @param {Journal} journal */
+function searchNote({ txns, complete, full }) {
+  const reach = `${count(txns.length, 'change')}, back to ${clock(txns[0].time)}`
+  if (complete) return `Searched the whole history: ${reach}.`
+  return full ? `Searched only the newest ${reach}. For older ones, use doozer log.` : `Searching … ${reach}.`
 }
 
 /** @type {Changes | null} */
@@ -48,6 +75,7 @@ let shown = null // the list that receives changes
 on('change', (change) => shown?.own && shown.journal.apply(change))
 on('reset', () => shown?.own && shown.journal.load())
 onPoll(() => shown && !place.at && !api.isWatched(shown.journal.dir) && shown.journal.load())
+on('store', () => shown?.selection.clear())
 on('status', () => shown?.draw())
 on('rights', () => shown?.draw())
 
@@ -68,6 +96,7 @@ export class Changes {
     this.gapsAt = 0 // the rev for which gaps was requested
     this.draw = soon(() => patch(this.element, this.content()))
     this.changed = all ? paced(1000, this.draw) : this.draw // programs write faster than people read
+    this.selection = new Selection(this.draw)
     shown?.close()
     shown = this
     this.journal.listeners.add(this.changed)
@@ -82,24 +111,51 @@ export class Changes {
   }
 
   content() {
-    const { journal } = this
-    const { cards, more, shownFrom } = cardsOf(journal, this.most, this.draw)
-    if (cards.length < this.most) journal.want(journal.txns.length + 1)
+    const { journal, selection } = this
+    const found = folded(filtered(grouped(journal.txns, place.at)))
+      .take(this.most + 1)
+      .toArray()
+    const listed = found.slice(0, this.most)
+    const ended = journal.complete || journal.full
+    const isFull = listed.length === this.most
+    if (!isFull) journal.want(journal.txns.length + 1)
+    for (const change of listed.filter(isUndone)) selection.revs.delete(change.rev)
+    const last = listed.at(-1)
+    const from = isFull ? (last?.from ?? last?.rev) : journal.txns[0]?.rev // the oldest rev that was looked at
+    const none = isFiltered() ? 'No change matches.' : 'The history has no changes here.'
     const older = () => {
       this.most += step
       this.draw()
     }
     return [
       journal.error && h('p.note.bad', null, journal.error.message),
-      cards.length
-        ? h('div.list', null, cards)
-        : !journal.error && h('p.empty', null, journal.complete ? 'The history has no changes here.' : 'Reading …'),
-      journal.txns[shownFrom]?.rev <= journal.oldest && thinnedNote(journal.oldest),
-      cards.length === this.most &&
-        (more || !journal.complete) &&
-        h('button.older', { onclick: older }, 'Show older changes'),
-      journal.ready && !journal.error && reachNote(journal, this.gapsFrom(journal.txns[shownFrom]?.rev)),
+      this.days(listed),
+      !listed.length && !journal.error && h('p.empty', null, ended ? none : 'Reading …'),
+      !isFull && isFiltered() && journal.txns.length > 0 && h('p.dim.searched', null, searchNote(journal)),
+      from !== undefined && from <= journal.oldest && thinnedNote(journal.oldest),
+      isFull && (found.length > this.most || !ended) && h('button.older', { onclick: older }, 'Show older changes'),
+      journal.ready && !journal.error && reachNote(journal, this.gapsFrom(from)),
+      !place.at && selection.bar(),
     ]
+  }
+
+  /** @param {Listed[]} listed */
+  days(listed) {
+    /** @param {string} time */
+    const when = (time) => minute(new Date(time))
+    const list = { redraw: this.draw, when, selection: this.selection }
+    return [...Map.groupBy(listed, dayOf)].map(([day, changes]) =>
+      h(
+        'section.day',
+        { 'data-key': day },
+        h('h2', null, dayTitle(changes[0].time)),
+        h(
+          'div.list',
+          null,
+          changes.map((change) => card(change, list)),
+        ),
+      ),
+    )
   }
 
   // gapsFrom returns the files that have lost changes from a rev on. By default, it begins at the
@@ -138,18 +194,27 @@ function authorTabs() {
 /** @returns {View} */
 export function changesView() {
   const head = h('div')
+  const filter = filterForm()
   const body = h('div')
   /** @type {Changes | null} */
   let list = null
-  const show = () => {
+  const showHead = () => {
     patch(head, heading('Changes'), authorTabs())
+    filter.show()
+  }
+  const show = () => {
+    showHead()
     list = new Changes(api.root(), place.tab === 'all')
     body.replaceChildren(list.element)
   }
   return {
-    element: h('section.cluster.narrow', null, head, body),
+    element: h('section.cluster.narrow', null, head, filter.element, body),
     show,
-    moved: (before) => (place.at !== before.at || place.tab !== before.tab) && show(),
+    moved: (before) => {
+      if (place.at !== before.at || place.tab !== before.tab) return show()
+      showHead()
+      list?.draw()
+    },
     hide: () => list?.close(),
   }
 }

@@ -1,7 +1,7 @@
 // The dialogs. Each is created when it opens, and removed when it closes.
 
 import * as api from './api.js'
-import { closest, h, query } from './dom.js'
+import { closest, fill, h, query } from './dom.js'
 import { reload } from './drafts.js'
 import { fileOfKey, keyOf, prefixOf } from './etcd.js'
 import { feed, on } from './feed.js'
@@ -35,7 +35,19 @@ addEventListener('keydown', (e) => {
   if (held || (e.key === 'Escape' && query('dialog[aria-busy=true]'))) e.preventDefault()
 })
 
+// An Offer is an error with a way on, for which the dialog shows a button.
+export class Offer extends Error {
+  /** @param {string} message @param {string} label @param {() => void} accept */
+  constructor(message, label, accept) {
+    super(message)
+    this.label = label
+    this.accept = accept
+  }
+}
+
 // ask shows a form. It closes when submit succeeds. Otherwise it stays open and shows the error.
+// The error takes the focus, so that a second Enter can't pass it unread, unless the user must correct
+// a required field.
 // A click beside it doesn't close it, because that would lose what the user has typed.
 // While submit runs, it is too late to cancel, so the dialog is busy and can't be closed.
 /**
@@ -43,7 +55,7 @@ addEventListener('keydown', (e) => {
  *   submit?: (data: Fields) => unknown }} question
  */
 export function ask({ title, body, action, kind = '', submit }) {
-  const wrong = h('p.note.bad', { role: 'alert', hidden: true })
+  const wrong = h('p.note.bad', { role: 'alert', hidden: true, tabindex: -1 })
   const cancel = h('button.quiet', { type: 'button', onclick: () => dialog.close() }, action ? 'Cancel' : 'Close')
   const form = h(
     'form',
@@ -76,14 +88,24 @@ export function ask({ title, body, action, kind = '', submit }) {
         cancel.textContent = 'Close'
         mainButton(dialog).disabled = true // a second attempt would blame others for the first
       }
-      wrong.textContent = message
+      fill(wrong, message, thrown instanceof Offer && offerButton(thrown, wrong))
       wrong.hidden = false
+      if (!query('[required]', form)) wrong.focus()
     }
     setBusy(false)
   }
   document.body.append(dialog)
   dialog.showModal()
   return dialog
+}
+
+/** @param {Offer} offer @param {HTMLElement} note */
+function offerButton({ label, accept }, note) {
+  const onclick = () => {
+    note.hidden = true
+    accept()
+  }
+  return h('button.small', { type: 'button', onclick }, label)
 }
 
 // mainButton returns the button for the action of a dialog.
@@ -214,7 +236,9 @@ const keys = [
 export function askUndoLast() {
   const offer = query('.toast .undo')
   const body = h('p', null, query('.toast span')?.textContent)
-  if (offer) ask({ title: 'Undo what you just did?', body, action: 'Undo', submit: () => offer.click() })
+  const action = offer?.textContent
+  const title = action === 'Redo' ? 'Redo what you just undid?' : 'Undo what you just did?'
+  if (offer) ask({ title, body, action, submit: () => offer.click() })
 }
 
 export function showKeys() {

@@ -23,6 +23,22 @@ export function diff(before, after, split = lines) {
   return [...a.slice(0, head).map(same), ...middle, ...a.slice(a.length - tail).map(same)]
 }
 
+// pairwise compares each line with the one that has the same number, or returns null if one text has
+// more lines. If two values have changed places, diff may instead move the line between them.
+/** @param {string} before @param {string} after @returns {DiffLine[] | null} */
+export function pairwise(before, after) {
+  const [a, b] = [lines(before), lines(after)]
+  if (a.length !== b.length) return null
+  return a.flatMap((text, i) =>
+    text === b[i]
+      ? { op: ' ', text }
+      : [
+          { op: '-', text },
+          { op: '+', text: b[i] },
+        ],
+  )
+}
+
 // lines keeps the newline of each line, so that a missing last newline counts as a
 // difference.
 /** @param {string} text @returns {string[]} */
@@ -79,12 +95,22 @@ function walkBack(a, b, trace) {
   return result.reverse()
 }
 
-// middleOf returns how many characters two lines share at the start and at the end.
+const longestWord = 40 // characters; a longer one is compared by its characters
+const wordStart = new RegExp(`(?<![\\p{L}\\p{M}\\p{N}_])[\\p{L}\\p{M}\\p{N}_]{1,${longestWord}}$`, 'u')
+const wordEnd = new RegExp(`^[\\p{L}\\p{M}\\p{N}_]{1,${longestWord}}(?![\\p{L}\\p{M}\\p{N}_])`, 'u')
+const letter = /[\p{L}\p{M}\p{N}_]/u
+
+// middleOf returns how many characters two lines share at the start and at the end. It divides no word.
 /** @param {string} a @param {string} b */
 export function middleOf(a, b) {
   let head = 0
   while (head < a.length && head < b.length && a[head] === b[head]) head++
+  if (/[\ud800-\udbff]/.test(a[head - 1] ?? '')) head--
+  if (letter.test(a.charAt(head) + b.charAt(head)))
+    head -= wordStart.exec(a.slice(Math.max(0, head - longestWord - 1), head))?.[0].length ?? 0
   let tail = 0
   while (tail < a.length - head && tail < b.length - head && a[a.length - 1 - tail] === b[b.length - 1 - tail]) tail++
+  if (letter.test(a.charAt(a.length - tail - 1) + b.charAt(b.length - tail - 1)))
+    tail -= wordEnd.exec(a.slice(a.length - tail))?.[0].length ?? 0
   return { head, tail }
 }

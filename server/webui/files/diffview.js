@@ -1,6 +1,6 @@
 // A readable comparison of two values.
 
-import { diff, middleOf } from './diff.js'
+import { diff, middleOf, pairwise } from './diff.js'
 import { h } from './dom.js'
 import { count } from './format.js'
 import { parse, pretty } from './json.js'
@@ -8,6 +8,8 @@ import { same, textOf } from './bytes.js'
 
 /** @import { Bytes } from '../types/api.js' */
 /** @import { DiffLine } from './diff.js' */
+
+/** @typedef {DiffLine & { middle?: { head: number, tail: number } }} MarkedLine */
 
 const context = 3
 const most = 2000 // lines, until the user asks for more
@@ -18,17 +20,19 @@ const around = 200 // characters of a changed line before and after its differen
 export function diffView(before, after) {
   before ??= new Uint8Array()
   after ??= new Uint8Array()
-  const texts = [textOf(before), textOf(after)]
-  if (texts[0] === null || texts[1] === null) {
-    return h(
-      'p.note',
-      null,
-      same(before, after) ? 'The values are identical.' : 'The values differ, and at least one of them is not text.',
-    )
-  }
-  const [a, b] = readable(texts[0], texts[1])
-  if (texts[0] === texts[1]) return h('p.note', null, 'The values are identical.')
-  if (a === b) return h('p.note', null, 'The JSON is identical except for whitespace.')
+  if (same(before, after)) return h('p.note', null, 'The values are identical.')
+  const [a, b] = [textOf(before), textOf(after)]
+  if (a === null || b === null) return h('p.note', null, 'The values differ, and at least one of them is not text.')
+  const lines = compare(a, b)
+  if (!lines) return h('p.note', null, 'The JSON is identical except for whitespace.')
+  return h('div.diff', { tabindex: 0, role: 'group', 'aria-label': 'Difference' }, folded(lines))
+}
+
+// compare returns the lines of two different texts, or null if they are the same JSON.
+/** @param {string} before @param {string} after */
+export function compare(before, after) {
+  const [a, b] = readable(before, after)
+  if (a === b) return null
   // The last newline is worth a remark only if it is new or gone.
   /** @type {(text: string) => string} */
   const end =
@@ -36,7 +40,9 @@ export function diffView(before, after) {
   // Carriage returns are shown unless all lines have one.
   const mixed = /(?<!\r)\n/.test(a + b)
   const [from, to] = [a, b].map((text) => end(mixed ? text.replaceAll('\r\n', '␍\n') : text))
-  return h('div.diff', { tabindex: 0, role: 'group', 'aria-label': 'Difference' }, folded(diff(from, to)))
+  const shortest = diff(from, to)
+  const paired = pairwise(from, to)
+  return paired && paired.length <= shortest.length ? paired : shortest
 }
 
 // readable formats both texts as JSON if one of them is on a single line.
@@ -74,42 +80,51 @@ function folded(lines) {
       continue
     }
     const end = Math.min(blockEnd(lines, i), i + most)
-    rows.push(...(end > i ? block(lines.slice(i, end)) : [row(lines[i])]))
+    rows.push(...(end > i ? marked(lines.slice(i, end)) : [lines[i]]).map((l) => row(l)))
     i = Math.max(end, i + 1)
   }
   return rows
 }
 
+// blockEnd returns the index of the first unchanged line from i on.
 /** @param {DiffLine[]} lines @param {number} i */
-function blockEnd(lines, i) {
+export function blockEnd(lines, i) {
   while (i < lines.length && lines[i].op !== ' ') i++
   return i
 }
 
-// block highlights the differences within lines that were replaced one by one.
-/** @param {DiffLine[]} lines */
-function block(lines) {
+// marked finds the differences within the changed lines of a block, if they were replaced one by one.
+// The removed lines come first.
+/** @param {DiffLine[]} lines @returns {MarkedLine[]} */
+export function marked(lines) {
   const less = lines.filter((l) => l.op === '-')
   const more = lines.filter((l) => l.op === '+')
-  if (less.length !== more.length) return lines.map((l) => row(l))
+  if (less.length !== more.length) return [...less, ...more]
   const middles = less.map((l, i) => middleOf(l.text, more[i].text))
-  return [...less.map((l, i) => row(l, middles[i])), ...more.map((l, i) => row(l, middles[i]))]
+  return [less, more].flatMap((side) => side.map((l, i) => ({ ...l, middle: middles[i] })))
 }
 
 /** @type {Record<string, string>} */
 const kinds = { '-': 'div.less', '+': 'div.more', ' ': 'div' }
 
-/** @param {DiffLine} line @param {{ head: number, tail: number }} [middle] */
-function row({ op, text }, middle) {
+// cut returns the first characters of text.
+/** @param {string} text @param {number} length */
+export const cut = (text, length) => (text.length > length ? `${text.slice(0, length)}…` : text)
+
+// row shows a line. It cuts each of its parts after longest characters.
+/** @param {MarkedLine} line */
+export function row({ op, text, middle }, longest = Infinity) {
   const ends = text.endsWith('\n')
   const line = ends ? text.slice(0, -1) : text
+  const room = Math.min(around, longest / 2)
+  const to = text.length - (middle?.tail ?? 0)
   const parts =
     middle && middle.head + middle.tail > 0
       ? [
-          (middle.head > around ? '…' : '') + text.slice(Math.max(0, middle.head - around), middle.head),
-          h('mark', null, text.slice(middle.head, text.length - middle.tail).replace(/\n$/, '')),
-          line.slice(text.length - middle.tail).slice(0, around) + (middle.tail > around + 1 ? '…' : ''),
+          (middle.head > room ? '…' : '') + text.slice(Math.max(0, middle.head - room), middle.head),
+          h('mark', null, cut(line.slice(middle.head, to), longest)),
+          cut(line.slice(to), room),
         ]
-      : line
+      : cut(line, longest)
   return h(kinds[op], { 'data-op': op }, parts, !ends && h('span.dim', null, ' (no newline at the end)'))
 }

@@ -1,6 +1,7 @@
 // The export and the deletion of a whole directory. Each works on the files of a single rev.
 
 import * as api from './api.js'
+import { busyError, differing, someOf } from './busy.js'
 import { base64, utf8Of } from './bytes.js'
 import { ask, field, longList, mainButton } from './dialogs.js'
 import { fill, h } from './dom.js'
@@ -8,6 +9,7 @@ import { base, count, number, size, word } from './format.js'
 import { byPeople, isLive } from './livestate.js'
 import { asFailure, must } from './narrow.js'
 import { nameBelow, pathName } from './paths.js'
+import { mayHide } from './restore.js'
 import { mayWrite } from './rights.js'
 import { toast } from './toast.js'
 import { offerUndo } from './undo.js'
@@ -20,6 +22,7 @@ const mostFiles = 65535 // as in one transaction
 const mostBytes = 64 << 20 // of the values in an export, which the browser holds in memory
 
 const listed = 8 // files that the question before a deletion names at first
+const hidden = 'Files that your access rule excepts are not included.'
 const downloadTime = 60000 // milliseconds in which the browser must begin to save an export
 
 /** @typedef {{ rev: number, files: Entry[] }} Listing */
@@ -49,12 +52,12 @@ async function listAll(dir, at) {
 export async function exportDir(dir, at) {
   toast(['Exporting ', pathName(dir, true), ' …'])
   try {
-    const { rev, lines, omitted } = await dump(dir, at)
+    const [{ rev, lines, omitted }, hides] = await Promise.all([dump(dir, at), mayHide(dir)])
     const href = URL.createObjectURL(new Blob(lines, { type: 'application/jsonl' }))
     h('a', { href, download: `${base(dir)}-${rev}.jsonl` }).click()
     setTimeout(() => URL.revokeObjectURL(href), downloadTime)
     const rest = omitted ? `, without ${count(omitted, 'file')} of running programs` : ''
-    toast(`Exported ${count(lines.length, 'file')} as of rev ${rev}${rest}.`)
+    toast(`Exported ${count(lines.length, 'file')} as of rev ${rev}${rest}.${hides ? ` ${hidden}` : ''}`)
   } catch (error) {
     toast(`Nothing was exported. ${asFailure(error).message}`)
   }
@@ -99,7 +102,7 @@ function lineOf(file) {
  * @param {string} dir
  */
 export function askDeleteDir(dir) {
-  const preview = h('div.doomed', null, h('p.dim', null, 'Counting …'))
+  const preview = h('div.doomed', { tabindex: -1 }, h('p.dim', null, 'Counting …'))
   const dialog = ask({
     title: ['Delete the directory ', pathName(dir, true), '?'],
     body: [preview, field('Reason (optional)', { name: 'message', maxlength: 1000 })],
@@ -110,15 +113,24 @@ export function askDeleteDir(dir) {
   const button = mainButton(dialog)
   /** @type {Listing | null} */
   let shown = null
+  /** @type {string[]} */
+  const skip = [] // the files that the user has left out
 
   async function show() {
     button.disabled = true
     try {
-      shown = await listAll(dir, 0)
-      if (!shown) throw tooLarge(dir)
+      const [all, hides] = await Promise.all([listAll(dir, 0), mayHide(dir)])
+      if (!all) throw tooLarge(dir)
+      shown = { ...all, files: all.files.filter(({ path }) => !skip.includes(path)) }
       const forbidden = shown.files.find((file) => !mayWrite(file.path))
       if (forbidden) throw new Error(`You may not delete ${forbidden.path}.`)
-      fill(preview, doomedView(dir, shown.files))
+      const notes = [hides && hidden, skip.length > 0 && `Left out ${someOf(skip)}.`]
+      fill(
+        preview,
+        doomedView(dir, shown.files),
+        notes.map((text) => text && h('p.note.past', null, text)),
+      )
+      if (preview.querySelector('.note')) preview.focus() // in the field, Enter would pass the warning
       button.textContent = `Delete ${count(shown.files.length, 'file')}`
       button.disabled = !shown.files.length
     } catch (error) {
@@ -129,12 +141,26 @@ export function askDeleteDir(dir) {
   /** @param {Fields} data */
   async function submit(data) {
     const listing = must(shown)
-    const { rev } = await deleteAll(dir, listing, data.message).catch(async (error) => {
+    const { rev } = await deleteAll(dir, listing, data.message, skip).catch(async (error) => {
       if (error.code !== 'REV_MISMATCH') throw error
       await show()
-      throw new Error('Nothing was deleted, because someone has just changed this directory. Check the list again.')
+      const { files } = must(shown)
+      const paths = differing(listing.files, files, (file) => file.rev)
+      const leaveOut = () => {
+        skip.push(...paths)
+        show()
+      }
+      throw busyError(paths, files, leaveOut, 'Nothing was deleted. ')
     })
-    offerUndo([`Deleted ${count(listing.files.length, 'file')} in `, pathName(dir, true), '.'], rev)
+    offerUndo(
+      [
+        `Deleted ${count(listing.files.length, 'file')} in `,
+        pathName(dir, true),
+        skip.length > 0 && `, but not ${someOf(skip)}`,
+        '.',
+      ],
+      rev,
+    )
   }
   show()
 }
@@ -150,7 +176,7 @@ function doomedView(dir, files) {
   if (!files.length) return h('p', null, 'There are no files here.')
   const live = files.filter((file) => !byPeople(file.path, file.message)).length
   return [
-    h('p', null, `It has ${count(files.length, 'file')}:`),
+    h('p', null, `This deletes ${count(files.length, 'file')}:`),
     longList(files, (file) => h('div.mono', null, nameBelow(dir, file.path)), listed),
     live
       ? h(
@@ -165,23 +191,25 @@ function doomedView(dir, files) {
 
 /**
  * deleteAll deletes the listed files in one transaction. It fails with REV_MISMATCH if the
- * directory has changed since the listing.
+ * directory has changed since the listing, except for the files in skip.
  * @param {string} dir
  * @param {Listing} listing
  * @param {string} message
+ * @param {string[]} skip
  * @returns {Promise<{ rev: number }>}
  */
-async function deleteAll(dir, { rev, files }, message) {
+async function deleteAll(dir, { rev, files }, message, skip) {
   const steps = files.map(({ path, rev }) => ({ path, rev }))
   try {
-    return await api.txn(steps, message, [{ path: dir, dir: true, rev }])
+    if (!skip.length) return await api.txn(steps, message, [{ path: dir, dir: true, rev }])
   } catch (error) {
     // A condition on a directory needs a rule without exceptions in that directory.
     if (!['DENIED', 'BAD_REQUEST', 'TOO_LARGE'].includes(asFailure(error).code ?? '')) throw error
   }
   // Conditions on the files miss a new file. One that appears after this check stays.
   const now = await listAll(dir, 0)
-  if (!now || now.files.some((file) => file.rev > rev)) throw Object.assign(new Error(), { code: 'REV_MISMATCH' })
+  if (!now || now.files.some((file) => file.rev > rev && !skip.includes(file.path)))
+    throw Object.assign(new Error(), { code: 'REV_MISMATCH' })
   return api.txn(steps, message).catch((error) => {
     throw ['BAD_REQUEST', 'TOO_LARGE'].includes(error.code) && !error.path ? tooLarge(dir) : error
   })

@@ -116,6 +116,7 @@ function update(old, node) {
   for (const name in listeners.get(old)) Reflect.set(old, name, null)
   listeners.delete(old)
   for (const [name, fn] of Object.entries(listeners.get(node) ?? {})) set(old, name, fn)
+  if (old instanceof HTMLInputElement) old.checked = node.hasAttribute('checked')
   const value = node instanceof HTMLSelectElement ? node.value : ''
   patch(old, [...node.childNodes])
   if (old instanceof HTMLSelectElement) old.value = value

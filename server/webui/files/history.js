@@ -98,6 +98,7 @@ export class History {
         ? h('p.note.bad', null, values.message)
         : [
             this.choice(),
+            this.versions.length === most && olderNote(this.versions[most - 1].rev),
             thinned && thinnedNote(this.versions.oldest),
             diffView(values[0]?.bytes, values[1]?.bytes),
             this.versions.oldest > 0 && reachNote(this.versions),
@@ -150,6 +151,11 @@ export class History {
     )
   }
 }
+
+// olderNote leads to the versions up to a rev.
+/** @param {number} at */
+const olderNote = (at) =>
+  h('p.note', null, `The list ends after ${most} versions. `, h('a', { href: link({ at }) }, 'Show older ones'))
 
 // versionsOf returns the changes of a file, starting with the newest. The last one
 // may be older than the history: it is the version that the file had when the

@@ -41,6 +41,11 @@ export class Journal {
     this.run = null // the current load
   }
 
+  // full reports whether the journal reads no older transactions, although there are some.
+  get full() {
+    return !this.complete && this.txns.length >= most
+  }
+
   // load reads the journal from the start. The previous transactions remain until
   // the first page arrives.
   load() {

@@ -1,21 +1,21 @@
-// The difference between two values in a few words, such as "workers 12 → 20".
+// The first lines in which two values differ, for cards and previews.
 
 import { same, textOf } from './bytes.js'
 import { middleOf } from './diff.js'
-import { h, name, prose } from './dom.js'
+import { blockEnd, compare, cut, marked, row } from './diffview.js'
+import { h, prose } from './dom.js'
 import { count, size } from './format.js'
 import { parse } from './json.js'
-import { must } from './narrow.js'
 
 /** @import { Bytes } from '../types/api.js' */
-/** @import { JSONNode } from './json.js' */
+/** @import { DiffLine } from './diff.js' */
+/** @import { MarkedLine } from './diffview.js' */
 
-/** @typedef {{ key: string, value: string, bare: boolean }} Setting */
-/** @typedef {{ key: string, before?: string, after?: string, hidden: boolean }} Difference */
-/** @typedef {Difference[] | string} Summary */
-/** @typedef {(key: string, value: string, id?: string) => void} Add */
+/** @typedef {{ lines: (MarkedLine | null)[], rest: number }} Excerpt null stands for omitted lines */
+/** @typedef {{ before?: string, after?: string }} OneLine */
+/** @typedef {Excerpt | OneLine | string} Summary */
 
-const longest = 80 // characters of a value
+const longest = 80 // characters of a line
 
 // secret matches the paths, keys and lines whose values should not appear on a shared
 // screen unless the user opens them.
@@ -23,8 +23,9 @@ export const secret = new RegExp(
   [
     /secret|passw|passphrase|token|credential|private|authorization|bearer/,
     /(?<!by|com|proxy_)pass(?![a-z])|pwd|masterauth/,
-    /(api|access)[-_]?key|_key\b|\.(key|pem)$/,
+    /(api|access)[-_]?key|[-_/.]key\b|\/keys\/|key["']?\s?[:=]|\.pem$/,
     /:\/\/[^\s/:@]*:[^\s@]+@/, // a URL with a password
+    /(?<!mailto):(?!\/\/)[^\s@"']{1,256}@(?!sha256:)/, // another address, such as ann:pw@tcp(db)
   ]
     .map((part) => part.source)
     .join('|'),
@@ -39,112 +40,82 @@ export const masked = (path, text, whole = text) =>
     ? h('span.dim', null, 'value hidden')
     : prose(text, 'bdi.mono')
 
-// summarize returns the differences as rows {key, before, after, hidden}, or as a sentence.
-// A missing file is undefined.
+// summarize returns about as many changed lines as most, or a sentence. A missing file is undefined.
+// If either value may have a secret, it hides both: only a parser could tell where the secret ends.
 /** @param {Bytes} [before] @param {Bytes} [after] @returns {Summary} */
-export function summarize(before, after) {
+export function summarize(before, after, most = 4) {
   if (same(before, after)) return 'written again with the same value'
-  const texts = [before, after].map((bytes) => (bytes ? textOf(bytes) : ''))
-  if (!texts.every((text) => text !== null))
-    return (
-      [before, after]
-        .filter((bytes) => bytes !== undefined)
-        .map((bytes) => size(bytes.length))
-        .join(' → ') + ' of binary data'
-    )
-  if (texts.some((text) => /PRIVATE KEY.*-----\r?$/m.test(text))) return 'value hidden'
-  const hasSecret = texts.some((text) => secret.test(text))
-  const [a, b] = texts.map(settingsOf)
-  const rows = [...new Set([...b.keys(), ...a.keys()])]
-    .filter((id) => a.get(id)?.value !== b.get(id)?.value)
-    .map((id) => ({
-      key: must(a.get(id) ?? b.get(id)).key,
-      before: a.get(id)?.value,
-      after: b.get(id)?.value,
-      hidden: [a.get(id), b.get(id)].some((setting) => setting && isSecret(setting, hasSecret)),
-    }))
-  const [from, to] = texts.map((text) => (text.includes('\r\n') ? 'CRLF' : text.includes('\n') ? 'LF' : ''))
-  if (from && to && from !== to) rows.unshift({ key: 'line ends', before: from, after: to, hidden: false })
-  return rows.length ? rows : before && after ? 'only spacing or order changed' : 'empty'
-}
-
-// isSecret reports whether to hide a setting. If it has no name of its own, the name may be
-// on another line, so any secret in its text counts.
-/** @param {Setting} setting @param {boolean} hasSecret */
-function isSecret({ key, value, bare }, hasSecret) {
-  const unnamed = bare || /(^|\.)value$/i.test(key)
-  return secret.test(key) || secret.test(value) || (unnamed && hasSecret)
-}
-
-// settingsOf returns the settings {key, value, bare} in a text, by an id that other
-// versions share.
-/** @param {string} text */
-function settingsOf(text) {
-  /** @type {Map<string, Setting>} */
-  const settings = new Map()
-  /** @type {Map<string, number>} */
-  const seen = new Map()
-  /** @type {Add} */
-  const add = (key, value, id = key) => {
-    seen.set(id, (seen.get(id) ?? 0) + 1)
-    settings.set(`${seen.get(id)} ${id}`, { key, value, bare: id !== key })
+  const [a, b] = [before, after].map((bytes) => bytes && textOf(bytes))
+  if (a === null || b === null) {
+    const sizes = [before, after].flatMap((bytes) => (bytes ? size(bytes.length) : []))
+    return `${sizes.join(' → ')} of binary data`
   }
-  const tree = parse(text)
-  if (tree) addMembers(tree, '', add)
-  else addLines(text.trimEnd().split(/\r?\n/), add)
-  return settings
+  if (!a && !b) return 'empty'
+  const texts = [a, b].filter((text) => text !== undefined)
+  if (texts.some((text) => secret.test(text))) return 'value hidden'
+  const sameEnd = new Set(texts.map((text) => text.endsWith('\n'))).size === 1
+  if (sameEnd && texts.every((text) => /^.+\n?$/.test(text) && !parse(text)))
+    return { before: a?.replace('\n', ''), after: b?.replace('\n', '') }
+  const lines = compare(a ?? '', b ?? '')
+  return lines ? excerpt(lines, most) : 'the same JSON, with other whitespace'
 }
 
-/** @param {JSONNode} node @param {string} key @param {Add} add */
-function addMembers(node, key, add) {
-  if (!node.items?.length) return add(key, node.items ? node.open + node.close : node.raw)
-  node.items.forEach((item, i) => {
-    if (item.key) addMembers(item.value, `${key}${key && '.'}${item.key.slice(1, -1)}`, add)
-    else if (item.value.items) addMembers(item.value, `${key}[${i}]`, add)
-    else add(key, item.value.raw, `${key}\n${item.value.raw}`) // an element of a list is added or removed
-  })
-}
-
-// addLines reads "key: value" and "key=value". Indented lines belong to the key above,
-// and all lines to their [section].
-/** @param {string[]} lines @param {Add} add */
-function addLines(lines, add) {
-  /** @type {{ indent: number, key: string }[]} */
-  let parents = []
-  for (const line of lines.filter((text) => text.trim())) {
-    const [, section] = /^\[+([^\]]+)\]+\s*$/.exec(line) ?? []
-    if (section) parents = []
-    const indent = line.length - line.trimStart().length
-    while ((parents.at(-1)?.indent ?? -1) >= indent) parents.pop()
-    const path = parents.map((parent) => parent.key)
-    const [, key, value] = /^(?:export +)?([\w./-]+)(?::(?=\s|$)| *=)\s*(.*)$/.exec(line.trim()) ?? []
-    if (!key) add(path.join('.'), line.trim(), lines.length > 1 ? `${path}\n${line.trim()}` : '')
-    else if (value || !line.trimEnd().endsWith(':')) add([...path, key].join('.'), value || '""')
-    if (key) parents.push({ indent, key })
-    if (section) parents.push({ indent: -1, key: section })
+// excerpt returns the first changed lines. Each block of them gets the lines beside it, and the line
+// under which it is indented.
+/** @param {DiffLine[]} all @param {number} most @returns {Excerpt} */
+function excerpt(all, most) {
+  /** @type {Map<number, MarkedLine>} */
+  const shown = new Map() // by index
+  let taken = 0
+  for (let i = 0; i < all.length && taken < most; i++) {
+    if (all[i].op === ' ') continue
+    const end = blockEnd(all, i)
+    const block = marked(all.slice(i, end))
+    const removed = block.filter(({ op }) => op === '-').length
+    const room = most - taken
+    // If the block is too long, both sides get a share.
+    const each = Math.max(Math.ceil(room / 2), room - Math.min(removed, block.length - removed))
+    block.forEach((line, j) => {
+      if ((j < removed ? j : j - removed) >= each) return
+      shown.set(i + j, line)
+      taken++
+    })
+    const depth = all[i].text.search(/\S/)
+    const parent = all.slice(0, i).findLastIndex(({ text }) => /\S/.test(text.slice(0, Math.max(depth, 0))))
+    for (const j of [parent, i - 1, shown.has(end - 1) ? end : -1]) if (all[j]?.op === ' ') shown.set(j, all[j])
+    i = end
+  }
+  const sorted = [...shown].sort(([i], [j]) => i - j)
+  return {
+    lines: sorted.flatMap(([i, line], n) => (n > 0 && !shown.has(i - 1) ? [null, line] : [line])),
+    rest: all.filter(({ op }) => op !== ' ').length - taken,
   }
 }
 
-/** @param {string} text */
-const cut = (text, from = 0) =>
-  `${from ? '…' : ''}${text.slice(from, from + longest)}${text.length > from + longest ? '…' : ''}`
-
-/** @param {Difference} difference */
-function row({ key, before, after, hidden }) {
-  const label = key && [name(cut(key), 'bdi.setting'), ' ']
-  if (hidden) return h('div', null, label, h('span.dim', null, 'value hidden'))
-  if (before === undefined) return h('div', null, h('ins.added', null, label, prose(cut(must(after)))))
-  if (after === undefined) return h('div', null, h('del.removed', null, label, prose(cut(before))))
+/** @param {OneLine} values */
+function oneLine({ before = '', after = '' }) {
+  if (!before) return h('ins.added', null, prose(cut(after, longest)))
+  if (!after) return prose(cut(before, longest), 'del')
   const { head } = middleOf(before, after)
   const from = head > longest / 2 && Math.max(before.length, after.length) > longest ? head - longest / 4 : 0
-  return h('div', null, label, prose(cut(before, from), 'del'), ' → ', prose(cut(after, from), 'ins'))
+  const [a, b] = [before, after].map((text) => (from ? '…' : '') + cut(text.slice(from), longest))
+  return [prose(a, 'del'), ' → ', prose(b, 'ins')]
 }
 
-// summaryView shows a result of summarize, with at most the given number of rows.
+// summaryView shows a result of summarize.
 /** @param {Summary} summary */
-export function summaryView(summary, most = 3) {
+export function summaryView(summary) {
   if (typeof summary === 'string') return h('div.summary', null, h('div.dim', null, summary))
-  const shown = summary.length > most + 1 ? summary.slice(0, most) : summary
-  const rest = summary.length - shown.length
-  return h('div.summary', null, shown.map(row), rest > 0 && h('div.dim', null, `and ${count(rest, 'more setting')}`))
+  if (!('lines' in summary)) return h('div.summary', null, h('div', null, oneLine(summary)))
+  const { lines, rest } = summary
+  return h(
+    'div.summary',
+    null,
+    h(
+      'div.diff',
+      null,
+      lines.map((line) => (line ? row(line, longest) : h('div.gap'))),
+    ),
+    rest > 0 && h('div.dim', null, `and ${count(rest, 'more changed line')}`),
+  )
 }

@@ -20,15 +20,15 @@ function closeLater() {
 
 // A toast about a failed write stays until it is closed or replaced, since the user may be away.
 /** @param {Child} text @param {() => Promise<void>} [undo] */
-export function toast(text, undo, failed = false) {
+export function toast(text, undo, failed = false, label = 'Undo') {
   const run = () => {
     closeToast()
-    undo?.().catch((error) => toast(`Undo: ${error.message}`, undefined, true))
+    undo?.().catch((error) => toast(`${label}: ${error.message}`, undefined, true))
   }
   fill(
     element(),
     h('span', null, text),
-    undo && h('button.undo', { title: 'Undo (u)', onclick: run }, 'Undo'),
+    undo && h('button.undo', { title: `${label} (u)`, onclick: run }, label),
     h('button.square', { 'aria-label': 'Close', onclick: closeToast }, icon('close')),
   )
   if (failed) clearTimeout(timer)
