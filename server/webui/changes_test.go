@@ -27,7 +27,7 @@ func TestChanges(t *testing.T) {
 		run  func(*team)
 	}{
 		{"changedLines", (*team).changedLines},
-		{"hiddenValues", (*team).hiddenValues},
+		{"hiddenCards", (*team).hiddenCards},
 		{"undoTwice", (*team).undoTwice},
 		{"undoByVerb", (*team).undoByVerb},
 		{"undoTogether", (*team).undoTogether},
@@ -90,7 +90,7 @@ func (m *team) changedLines() {
 	m.expectTexts(cardOf(rev)+" mark", "false,true")
 }
 
-func (m *team) hiddenValues() {
+func (m *team) hiddenCards() {
 	for _, tt := range [][2]string{
 		{"/sec/stripe/key", "hunter2"},
 		{"/db/mysql", "app:hunter2@tcp(db:3306)/shop"},

@@ -1,5 +1,5 @@
 // Package marks (internal to doozer) has the marks that commands put into the reason of a change.
-// tree.Reason writes those of a change that takes several revs.
+// tree.Reason writes the marks of a change that takes several revs.
 //
 // The web UI gets the patterns from the node, so they must also be valid in JavaScript.
 package marks

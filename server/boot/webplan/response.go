@@ -22,7 +22,7 @@ type response struct {
 	// Message is the reason that the history should record for an undo.
 	Message string   `json:"message,omitempty"`
 	Notes   []string `json:"notes,omitempty"`
-	// Partial reports that the steps may not be all that the user has asked for.
+	// Partial reports that the steps may cover only some of the requested files.
 	Partial bool `json:"partial,omitempty"`
 	// Harmless reports that the lost changes need no warning. See undo.Losses.Harmless.
 	Harmless bool     `json:"harmless,omitempty"`

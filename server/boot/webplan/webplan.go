@@ -3,7 +3,7 @@
 // It runs package undo, like the command line, as a client that reaches its own node in memory
 // with the caller's credentials. So every read passes the gate, and is limited and audited as
 // usual. The node writes nothing and keeps no state: the page shows the steps, and sends them as
-// one transaction. A plan also says whether it leaves something out, and whether its losses need a
+// one transaction. A plan also reports whether it leaves something out, and whether its losses need a
 // warning.
 //
 // A plan counts as a request of the caller, until its response is sent. If it needs more memory

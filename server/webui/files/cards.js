@@ -86,7 +86,7 @@ export function undoButton(change, spec, label) {
   return mayUndo(change) && h(spec, { onclick: () => askUndo(change, redo) }, redo ? 'Redo' : label)
 }
 
-// marksView says what a change has undone, whether it is undone itself, and whether parts are missing.
+// marksView shows what a change has undone, whether it is undone itself, and whether parts are missing.
 /** @param {Grouped} change */
 export function marksView(change) {
   const { undo, isRedo, undone, revs, parts } = change

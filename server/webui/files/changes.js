@@ -62,7 +62,7 @@ function dayTitle(time) {
   return { [date(today)]: 'Today', [date(yesterday)]: 'Yesterday' }[dayOf({ time })] ?? dayName.format(new Date(time))
 }
 
-// searchNote says how far the filter has looked.
+// searchNote describes how far the filter has looked.
 /** @param {Journal} journal */
 function searchNote({ txns, complete, full }) {
   const reach = `${count(txns.length, 'change')}, back to ${clock(txns[0].time)}`

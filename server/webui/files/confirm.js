@@ -15,7 +15,7 @@ import { command } from './view.js'
 /** @import { Plan, Refusal, Request } from './restore.js' */
 
 /**
- * A Question without a message records that of its plan. done gets the rev of the transaction.
+ * A Question without a message records the plan's message. done gets the rev of the transaction.
  * @typedef {{ title: Child, action: string, message?: string, request: Request,
  *   done: (rev: number, partial: boolean) => void }} Question
  */

@@ -23,7 +23,7 @@ export function diff(before, after, split = lines) {
   return [...a.slice(0, head).map(same), ...middle, ...a.slice(a.length - tail).map(same)]
 }
 
-// pairwise compares each line with the one that has the same number, or returns null if one text has
+// pairwise compares each line with the line of the same number, or returns null if one text has
 // more lines. If two values have changed places, diff may instead move the line between them.
 /** @param {string} before @param {string} after @returns {DiffLine[] | null} */
 export function pairwise(before, after) {

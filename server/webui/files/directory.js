@@ -22,7 +22,7 @@ const mostFiles = 65535 // as in one transaction
 const mostBytes = 64 << 20 // of the values in an export, which the browser holds in memory
 
 const listed = 8 // files that the question before a deletion names at first
-const hidden = 'Files that your access rule excepts are not included.'
+const hidden = 'Files that your access rule hides are not included.'
 const downloadTime = 60000 // milliseconds in which the browser must begin to save an export
 
 /** @typedef {{ rev: number, files: Entry[] }} Listing */

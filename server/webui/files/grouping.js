@@ -1,5 +1,5 @@
 // A change, as people see it, is a transaction or all parts of a large command. The marks in their
-// reasons tell which belong together, and which have undone others. The node supplies the patterns
+// reasons show which belong together, and which have undone others. The node supplies the patterns
 // (internal/format/marks). Anyone can write a mark, so they decide only what is shown.
 
 import { who } from './format.js'

@@ -41,7 +41,7 @@ export const masked = (path, text, whole = text) =>
     : prose(text, 'bdi.mono')
 
 // summarize returns about as many changed lines as most, or a sentence. A missing file is undefined.
-// If either value may have a secret, it hides both: only a parser could tell where the secret ends.
+// If either value may have a secret, it hides both: only a parser could find where the secret ends.
 /** @param {Bytes} [before] @param {Bytes} [after] @returns {Summary} */
 export function summarize(before, after, most = 4) {
   if (same(before, after)) return 'written again with the same value'
