@@ -250,7 +250,7 @@ func (m *team) uncheckedParts() {
 	m.writeGroup("ended", func(*redisGroup) {})
 	m.useRule("redis", "read /redis/**", "/redis")
 	m.goTo("/")
-	m.shows(".verdict", "Not fully checked: rollouts, Redis groups, cron jobs, queues, flags, rings, locks")
+	m.shows(".verdict", "Not fully checked: rollouts, Redis groups, cron jobs, flags, rings, locks, queues")
 	m.goTo("redis")
 	m.shows(".card .tag", "not checked", "master")
 	m.expectTexts("#main .good", "")
@@ -261,7 +261,7 @@ func (m *team) uncheckedParts() {
 
 	m.useRule("locks", "read /lock/**\nread /session/**", "/lock")
 	m.goTo("/")
-	m.shows(".verdict", "Not fully checked: Redis groups, cron jobs, queues, flags, rings.")
+	m.shows(".verdict", "Not fully checked: Redis groups, cron jobs, flags, rings, queues.")
 	m.shows(".none", "People have changed nothing in /lock")
 }
 
