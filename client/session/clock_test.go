@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"reflect"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/internal/sys/bootclock"
 )
 
 // wrappedStore hides the type of the fake store, as a wrapper in a program's own
@@ -102,5 +104,18 @@ func TestBootTimeIsShared(t *testing.T) {
 	fmt.Sscan(string(out), &other)
 	if err != nil || other <= before || other > after {
 		t.Errorf("another process read %v between %v and %v: %v", other, before, after, err)
+	}
+}
+
+// A program may have more sessions than file descriptors, so an ordinary one needs none.
+func TestOrdinarySessionPolls(t *testing.T) {
+	cfg, err := newConfig(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	alarm, polling := cfg.newAlarm(), bootclock.NewPollingAlarm(BootTime, time.Hour)
+	defer alarm.Close()
+	if reflect.TypeOf(alarm) != reflect.TypeOf(polling) {
+		t.Errorf("the alarm is a %T", alarm)
 	}
 }

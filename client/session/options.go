@@ -19,7 +19,7 @@ type config struct {
 	who       string
 	log       *slog.Logger
 	clock     func() time.Duration
-	newAlarm  func(interval time.Duration) bootclock.Alarm // for clock
+	ownClock  bool // clock is not BootTime
 	onBeat    func(id string, deadline time.Duration)
 	pids      []int
 	anonymous bool
@@ -50,7 +50,7 @@ func WithLogger(l *slog.Logger) Option { return func(c *config) { c.log = l } }
 func WithClock(now func() time.Duration) Option {
 	return func(c *config) {
 		c.clock = now
-		c.newAlarm = func(interval time.Duration) bootclock.Alarm { return bootclock.NewPollingAlarm(now, interval) }
+		c.ownClock = true
 	}
 }
 
@@ -89,7 +89,7 @@ func Guarded() Option { return func(c *config) { c.guarded = true } }
 func EvenIfFull() Option { return func(c *config) { c.evenFull = true } }
 
 func newConfig(opts []Option) (config, error) {
-	cfg := config{ttl: DefaultTTL, log: slog.New(slog.DiscardHandler), clock: BootTime, newAlarm: bootclock.NewAlarm}
+	cfg := config{ttl: DefaultTTL, log: slog.New(slog.DiscardHandler), clock: BootTime}
 	if inBubble() {
 		began := time.Now()
 		WithClock(func() time.Duration { return time.Since(began) })(&cfg)
@@ -126,4 +126,13 @@ func (c *config) record() Record {
 	r.Host = host
 	r.Boot, r.NS, r.Procs = identify(append([]int{os.Getpid()}, c.pids...))
 	return r
+}
+
+// newAlarm returns an alarm for the deadline. The kernel's takes a file descriptor, and a program may
+// have thousands of sessions. So only a guarded session gets it: its owner does little but wait.
+func (c *config) newAlarm() bootclock.Alarm {
+	if c.guarded && !c.ownClock {
+		return bootclock.NewAlarm(c.times.Check)
+	}
+	return bootclock.NewPollingAlarm(c.clock, c.times.Check)
 }

@@ -10,7 +10,7 @@ func Now() time.Duration { return now() }
 // An Alarm wakes a goroutine that waits for a time on a clock. It may ring early, so that
 // goroutine must read the clock, and set the alarm again. Only one goroutine may use it.
 type Alarm interface {
-	// Set makes the alarm ring once, by the time at. It replaces the previous time.
+	// Set makes the alarm ring by the time at. It replaces the previous time.
 	Set(at time.Duration)
 	// Rings returns the channel on which the alarm rings.
 	Rings() <-chan time.Time
@@ -18,8 +18,8 @@ type Alarm interface {
 	Close()
 }
 
-// NewAlarm returns an alarm for Now. On Linux, the kernel rings it on time, or as soon as the
-// machine resumes. Without such a timer, it is the alarm of NewPollingAlarm.
+// NewAlarm returns an alarm for Now. On Linux, it rings on time, or as soon as the machine
+// resumes, and takes a file descriptor. Without such a timer, it is the alarm of NewPollingAlarm.
 func NewAlarm(interval time.Duration) Alarm {
 	a, err := newKernelAlarm()
 	if err != nil {
