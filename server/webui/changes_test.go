@@ -31,6 +31,7 @@ func TestChanges(t *testing.T) {
 		{"undoTwice", (*team).undoTwice},
 		{"undoByVerb", (*team).undoByVerb},
 		{"undoTogether", (*team).undoTogether},
+		{"olderBrowser", (*team).olderBrowser},
 		{"partsOfAChange", (*team).partsOfAChange},
 		{"daysAndFilter", (*team).daysAndFilter},
 		{"longHistory", (*team).longHistory},
@@ -176,6 +177,23 @@ func (m *team) undoTogether() {
 	m.click(cardOf(name)+" input", "")
 	m.click(".selected button", "Clear")
 	m.until("!document.querySelector('.selected, :checked')")
+}
+
+// olderBrowser opens the lists of changes without the functions that Safari 17.3 lacks.
+func (m *team) olderBrowser() {
+	const remove = `for (const name of Object.getOwnPropertyNames(Iterator.prototype)) delete Iterator.prototype[name]
+		delete Map.groupBy
+		delete Object.groupBy`
+	var script struct{ Identifier string }
+	m.must("Page.addScriptToEvaluateOnNewDocument", object{"source": remove}, &script)
+	defer m.must("Page.removeScriptToEvaluateOnNewDocument", object{"identifier": script.Identifier}, nil)
+	rev := m.transact("/a=1")
+	for _, place := range []string{"/", "changes"} {
+		m.reopen(place)
+		m.shows(cardOf(rev), "admin created /a")
+	}
+	m.click(cardOf(rev)+" .when", "")
+	m.shows(".txn", "Undo this")
 }
 
 // partsOfAChange writes a change in three parts, while Bob writes too.

@@ -6,7 +6,7 @@ import { h, paced, patch, soon } from './dom.js'
 import { on, onPoll } from './feed.js'
 import { filtered, filterForm, isFiltered } from './filter.js'
 import { clock, count, date, minute, now, who } from './format.js'
-import { grouped, isUndone } from './grouping.js'
+import { firstOf, grouped, isUndone } from './grouping.js'
 import { Journal, people } from './journal.js'
 import { byPeople, ofPrograms } from './livestate.js'
 import { link, place } from './place.js'
@@ -112,9 +112,7 @@ export class Changes {
 
   content() {
     const { journal, selection } = this
-    const found = folded(filtered(grouped(journal.txns, place.at)))
-      .take(this.most + 1)
-      .toArray()
+    const found = firstOf(folded(filtered(grouped(journal.txns, place.at))), this.most + 1)
     const listed = found.slice(0, this.most)
     const ended = journal.complete || journal.full
     const isFull = listed.length === this.most
@@ -144,7 +142,10 @@ export class Changes {
     /** @param {string} time */
     const when = (time) => minute(new Date(time))
     const list = { redraw: this.draw, when, selection: this.selection }
-    return [...Map.groupBy(listed, dayOf)].map(([day, changes]) =>
+    /** @type {Map<string, Listed[]>} */
+    const days = new Map()
+    for (const change of listed) days.set(dayOf(change), [...(days.get(dayOf(change)) ?? []), change])
+    return [...days].map(([day, changes]) =>
       h(
         'section.day',
         { 'data-key': day },

@@ -120,4 +120,17 @@ function isRedo(txns, i) {
 
 // changeAt returns the change to which txn belongs, as far as txns show it.
 /** @param {Txn[]} txns @param {Txn} txn @param {number} at */
-export const changeAt = (txns, txn, at) => grouped(txns, at).find(({ revs }) => revs.includes(txn.rev)) ?? joined([txn])
+export const changeAt = (txns, txn, at) =>
+  firstOf(grouped(txns, at), 1, ({ revs }) => revs.includes(txn.rev)).at(0) ?? joined([txn])
+
+// firstOf returns the first n items that pass test, and asks for no more. Safari before 18.4 has no
+// methods of iterators for that.
+/** @template T @param {Iterable<T>} items @param {number} n @param {(item: T) => boolean} [test] */
+export function firstOf(items, n, test = () => true) {
+  const found = []
+  for (const item of items) {
+    if (test(item)) found.push(item)
+    if (found.length === n) break
+  }
+  return found
+}
