@@ -174,7 +174,14 @@ func (m *team) undoTogether() {
 	}
 	m.expectFile("/env/NAME", "store")
 
+	m.shows(".toast", "The changes are undone")
 	m.click(cardOf(name)+" input", "")
+	m.shows(".selected", "1 change selected")
+	var toast string
+	m.check(m.eval("document.querySelector('.toast').textContent", &toast))
+	if toast != "" {
+		m.t.Errorf("the toast %q covers the bar", toast)
+	}
 	m.click(".selected button", "Clear")
 	m.until("!document.querySelector('.selected, :checked')")
 }

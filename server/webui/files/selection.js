@@ -2,6 +2,7 @@
 
 import { h } from './dom.js'
 import { count } from './format.js'
+import { closeToast } from './toast.js'
 import { askUndoAll } from './undo.js'
 
 export class Selection {
@@ -20,6 +21,7 @@ export class Selection {
   /** @param {number} rev */
   checkbox(rev) {
     const onchange = () => {
+      closeToast() // it could cover the bar
       if (!this.revs.delete(rev)) this.revs.add(rev)
       this.redraw()
     }
