@@ -30,6 +30,7 @@ func TestChanges(t *testing.T) {
 		{"hiddenCards", (*team).hiddenCards},
 		{"undoTwice", (*team).undoTwice},
 		{"undoByVerb", (*team).undoByVerb},
+		{"claimedUndo", (*team).claimedUndo},
 		{"undoTogether", (*team).undoTogether},
 		{"olderBrowser", (*team).olderBrowser},
 		{"partsOfAChange", (*team).partsOfAChange},
@@ -152,6 +153,32 @@ func (m *team) undoByVerb() {
 	m.shows(cardOf(half), "Partly undone by admin")
 	m.expectTexts(cardOf(half)+" button", "Undo")
 	m.expectTexts(cardOf(other)+" :is(button, .marks)", "Undo")
+}
+
+// claimedUndo writes the reason of an undo by hand. It counts as far as the values are back.
+func (m *team) claimedUndo() {
+	m.transact("/a=1 /b=1 /c=1 /d=1 /e=1 /f=1")
+	wrong, half := m.transact("/a=2"), m.transact("/b=2 /c=2")
+	unchanged := m.transact("/d=2 /e=1")
+	first, _, second := m.transact("/f=2"), m.transact("/f=3"), m.transact("/f=4")
+	claim := func(path, value string, rev int64) int64 {
+		return m.set(path, value, client.Message(fmt.Sprint("undo rev ", rev)))
+	}
+	m.verb(m.admin, "undo", "--overwrite", fmt.Sprint(first), fmt.Sprint(second))
+	claim("/d", "1", unchanged)
+	claim("/b", "1", half)
+	other := claim("/a", "3", wrong)
+
+	m.goTo("changes")
+	m.expectTexts(cardOf(wrong)+" :is(button, .marks)", "Undo")
+	m.expectTexts(cardOf(other)+" :is(button, .marks, .message)", fmt.Sprint("Undo,undo rev ", wrong))
+	m.shows(cardOf(half), "Partly undone by")
+	m.shows(cardOf(half)+" button", "Undo")
+	for _, rev := range []int64{unchanged, first, second} {
+		m.shows(cardOf(rev), "Undone by")
+	}
+	m.reopen(fmt.Sprint("change/", half))
+	m.shows(".txn", "Partly undone by")
 }
 
 func (m *team) undoTogether() {

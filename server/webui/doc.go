@@ -18,8 +18,9 @@
 //   - Views: overview.js, changes.js, change.js, pane.js, nodes.js, locks.js,
 //     services.js, redis.js and rings.js. In the pane, entries.js lists a directory,
 //     and rollout.js the programs that use it.
-//   - Changes: grouping.js joins the parts of a change, and finds its undo. cards.js draws it, with
-//     the lines from summary.js. filter.js and selection.js belong to the list.
+//   - Changes: grouping.js joins the parts of a change, and finds its undo, which claims.js
+//     checks. cards.js draws it, with the lines from summary.js. filter.js and selection.js belong
+//     to the list.
 //   - Verdicts: members.js judges nodes. attention.js draws the problems, and verdict.js
 //     sums them up. The rules for programs are in client/inspect.
 //   - Frame: side.js, time.js, navigation.js and account.js surround the views.

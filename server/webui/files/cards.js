@@ -1,5 +1,6 @@
 // A card describes one change: who changed what, and why.
 
+import { checkClaims } from './claims.js'
 import { h, name, prose } from './dom.js'
 import { spoken } from './etcd.js'
 import { on } from './feed.js'
@@ -148,6 +149,7 @@ function filesView({ rev, changes }, redraw) {
  */
 export function card(change, { redraw, when = place.at ? clock : roughlyAgo, selection }) {
   const { rev, revs, time, repeats = 0 } = change
+  checkClaims(change, redraw)
   const { created, view } = filesView(change, redraw)
   const undoable = !isUndone(change) && mayUndo(change)
   const history = link({ path: change.changes[0].path, tab: 'history' })

@@ -2,6 +2,7 @@
 
 import * as api from './api.js'
 import { avatar, headline, marksView, undoButton } from './cards.js'
+import { checkClaims } from './claims.js'
 import { longList } from './dialogs.js'
 import { diffView } from './diffview.js'
 import { fill, h, patch, prose, soon } from './dom.js'
@@ -55,9 +56,13 @@ export function changeView() {
     if (place.rev !== rev) return
     shown = 'changes' in result ? result : null
     failed = !shown
-    fill(element, 'changes' in result ? [fill(head, header(result)), differences(result)] : missingView(rev, result))
+    fill(
+      element,
+      'changes' in result ? [fill(head, header(result, redraw)), differences(result)] : missingView(rev, result),
+    )
   }
-  const redraw = soon(() => shown && element.isConnected && patch(head, header(shown)))
+  /** @type {() => void} */
+  const redraw = soon(() => shown && element.isConnected && patch(head, header(shown, redraw)))
   on('rights', redraw)
   people.listeners.add(redraw)
   on('reset', () => element.isConnected && failed && show())
@@ -65,9 +70,10 @@ export function changeView() {
   return { element, show, moved: (before) => (place.rev !== before.rev || place.at !== before.at) && show() }
 }
 
-/** @param {Txn} txn */
-function header(txn) {
+/** @param {Txn} txn @param {() => void} redraw */
+function header(txn, redraw) {
   const change = changeAt(people.txns, txn, place.at)
+  checkClaims(change, redraw)
   const others = change.revs.filter((rev) => rev !== txn.rev)
   const links = others.map((rev, i) => [i > 0 && ', ', h('a', { href: link({ rev }) }, rev)])
   return [

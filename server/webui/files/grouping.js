@@ -1,6 +1,7 @@
 // A change, as people see it, is a transaction or all parts of a large command. The marks in their
 // reasons show which belong together, and which have undone others. The node supplies the patterns
-// (internal/format/marks). Anyone can write a mark, so they decide only what is shown.
+// (internal/format/marks). Anyone can write a mark, so they decide only what is shown, and
+// claims.js checks those of an undo.
 
 import { who } from './format.js'
 import { marks } from './shapes.js'
@@ -21,9 +22,22 @@ const mostOpen = 1000 // undos whose revs are searched at the same time
 /** @type {WeakMap<Txn, Marks>} */
 const parsed = new WeakMap()
 
-// marksOf divides the reason of txn. first is 0 unless txn is one of several parts.
+// restored has how many of its files an undo has really restored, by its last rev.
+/** @type {Map<number, 'all' | 'some' | 'none'>} */
+export const restored = new Map()
+
+// marksOf returns the marks of txn, without what the values of its files have disproved.
 /** @param {Txn} txn @returns {Marks} */
-export function marksOf(txn) {
+function marksOf(txn) {
+  const claimed = parseReason(txn)
+  const files = claimed.undo && restored.get(txn.rev)
+  if (files === 'none') return { ...claimed, text: txn.reason, undo: undefined }
+  return claimed.undo && files === 'some' ? { ...claimed, undo: { ...claimed.undo, partial: true } } : claimed
+}
+
+// parseReason divides the reason of txn. first is 0 unless txn is one of several parts.
+/** @param {Txn} txn @returns {Marks} */
+function parseReason(txn) {
   const known = parsed.get(txn)
   if (known) return known
   const [continues, begun = ''] = marks.continues.exec(txn.reason) ?? ['', txn.reason]
@@ -97,10 +111,14 @@ function joined(parts) {
   }
 }
 
+// names reports whether the reason of an undo has a rev.
+/** @param {Grouped} undo @param {number} rev */
+export const names = ({ undo }, rev) => Boolean(undo?.ranges.some(([from, to = from]) => from <= rev && rev <= to))
+
 // takesBack reports whether undo names a rev of change, and has changed one of its files.
 /** @param {Grouped} undo @param {Grouped} change */
 function takesBack(undo, change) {
-  if (!undo.undo?.ranges.some(([from, to = from]) => change.revs.some((rev) => from <= rev && rev <= to))) return false
+  if (!change.revs.some((rev) => names(undo, rev))) return false
   const paths = new Set(change.changes.map(({ path }) => path))
   return undo.changes.some(({ path }) => paths.has(path))
 }
