@@ -20,6 +20,7 @@ func (w *world) modules() {
 	w.etcdFormat()
 	w.merges()
 	w.summaries()
+	w.runs()
 	w.times()
 	w.verdicts()
 	w.members()
@@ -86,6 +87,33 @@ func (w *world) livestate() {
 				w.t.Errorf("%s = %q, want %q", call, got, want)
 			}
 		}
+	}
+}
+
+// runs checks how 50,000 writes of one file are folded. They cross midnight, and rev 45,000 is undone.
+// Each new change draws the list again, so the page must not parse the times of all.
+func (w *world) runs() {
+	var got struct {
+		Changes string
+		Times   int
+	}
+	w.call("grouping", `{
+		let times = 0
+		const txns = Array.from({ length: 50001 }, (_, i) => ({
+			rev: i + 1,
+			author: 'bot:' + i,
+			reason: i === 50000 ? 'undo rev 45000' : '',
+			changes: [{ path: '/count' }],
+			get time() {
+				times++
+				return i < 40000 ? '2026-03-01T23:59:59' : '2026-03-02T00:00:00'
+			},
+		}))
+		const changes = m.firstOf(m.grouped(txns, 0), 9).map((c) => c.rev + (c.repeats ? '+' + c.repeats : ''))
+		return { changes: changes.join(' '), times }
+	}`, &got)
+	if want := "50001 50000+4999 45000 44999+4998 40000+39999"; got.Changes != want || got.Times > 100 {
+		w.t.Errorf("got %q after reading %d times, want %q", got.Changes, got.Times, want)
 	}
 }
 

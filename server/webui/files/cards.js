@@ -141,10 +141,9 @@ function filesView({ rev, changes }, redraw) {
   }
 }
 
-// card returns the card of a change. repeats is the number of similar ones before it that have no
-// card. when formats its time.
+// card returns the card of a change. when formats its time.
 /**
- * @param {Grouped & { repeats?: number }} change
+ * @param {Grouped} change
  * @param {{ redraw: () => void, when?: (time: string) => string, selection?: Selection }} list
  */
 export function card(change, { redraw, when = place.at ? clock : roughlyAgo, selection }) {

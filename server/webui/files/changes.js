@@ -5,7 +5,7 @@ import { card } from './cards.js'
 import { h, paced, patch, soon } from './dom.js'
 import { on, onPoll } from './feed.js'
 import { filtered, filterForm, isFiltered } from './filter.js'
-import { clock, count, date, minute, now, who } from './format.js'
+import { clock, count, date, minute, now } from './format.js'
 import { firstOf, grouped, isUndone } from './grouping.js'
 import { Journal, people } from './journal.js'
 import { byPeople, ofPrograms } from './livestate.js'
@@ -17,43 +17,11 @@ import { heading, reachNote, thinnedNote } from './view.js'
 /** @import { Grouped } from './grouping.js' */
 /** @import { View } from './view.js' */
 
-/** @typedef {Grouped & { repeats?: number, from?: number }} Listed from is the rev of the first repeat */
-
 const step = 25 // cards
-const longestRun = 3 // similar changes that get a card each
 const dayName = new Intl.DateTimeFormat('en-GB', { dateStyle: 'full' })
 
 /** @param {{ time: string }} change */
 const dayOf = ({ time }) => date(new Date(time))
-
-/** @param {Grouped} change */
-const isPlainWrite = ({ changes, undo, undone }) => changes.length === 1 && !changes[0].del && !undo && !undone
-
-// similar reports whether two changes look like a program rewriting its file.
-/** @param {Grouped} a @param {Grouped} b */
-const similar = (a, b) =>
-  isPlainWrite(a) &&
-  isPlainWrite(b) &&
-  a.changes[0].path === b.changes[0].path &&
-  who(a.author) === who(b.author) &&
-  a.reason === b.reason &&
-  dayOf(a) === dayOf(b)
-
-// folded yields only the first of many similar changes.
-/** @param {Iterable<Grouped>} changes @returns {Generator<Listed, undefined>} */
-export function* folded(changes) {
-  /** @type {Grouped[]} */
-  let run = []
-  const fold = () => (run.length > longestRun ? [{ ...run[0], repeats: run.length - 1, from: run.at(-1)?.rev }] : run)
-  for (const change of changes) {
-    if (run.length && !similar(run[0], change)) {
-      yield* fold()
-      run = []
-    }
-    run.push(change)
-  }
-  yield* fold()
-}
 
 /** @param {string} time */
 function dayTitle(time) {
@@ -112,7 +80,7 @@ export class Changes {
 
   content() {
     const { journal, selection } = this
-    const found = firstOf(folded(filtered(grouped(journal.txns, place.at))), this.most + 1)
+    const found = firstOf(filtered(grouped(journal.txns, place.at)), this.most + 1)
     const listed = found.slice(0, this.most)
     const ended = journal.complete || journal.full
     const isFull = listed.length === this.most
@@ -137,12 +105,12 @@ export class Changes {
     ]
   }
 
-  /** @param {Listed[]} listed */
+  /** @param {Grouped[]} listed */
   days(listed) {
     /** @param {string} time */
     const when = (time) => minute(new Date(time))
     const list = { redraw: this.draw, when, selection: this.selection }
-    /** @type {Map<string, Listed[]>} */
+    /** @type {Map<string, Grouped[]>} */
     const days = new Map()
     for (const change of listed) days.set(dayOf(change), [...(days.get(dayOf(change)) ?? []), change])
     return [...days].map(([day, changes]) =>

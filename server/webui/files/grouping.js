@@ -11,12 +11,15 @@ import { marks } from './shapes.js'
 /** @typedef {{ revs: string, ranges: number[][], partial: boolean }} UndoMark */
 /** @typedef {{ text: string, first: number, part: number, continues: boolean, undo?: UndoMark }} Marks */
 /**
- * Grouped has the rev of its first part, and the time of its last.
+ * Grouped has the rev of its first part, and the time of its last. repeats counts the similar changes
+ * before it that it stands for, and from is the rev of the oldest.
  * @typedef {Txn & {
- *   revs: number[], parts: number, undo?: UndoMark, isRedo: boolean, undone?: { by: Grouped, partial: boolean }
+ *   revs: number[], parts: number, undo?: UndoMark, isRedo: boolean, undone?: { by: Grouped, partial: boolean },
+ *   repeats?: number, from?: number
  * }} Grouped
  */
 
+const longestRun = 3 // similar changes that get a card each
 const mostOpen = 1000 // undos whose revs are searched at the same time
 
 /** @type {WeakMap<Txn, Marks>} */
@@ -51,6 +54,7 @@ function parseReason(txn) {
 }
 
 // grouped yields the changes up to the rev at, starting with the newest. If at is 0, it yields all.
+// Of many similar changes in a row, it yields only the newest.
 /** @param {Txn[]} txns starting with the oldest @param {number} at @returns {Generator<Grouped, undefined>} */
 export function* grouped(txns, at) {
   /** @type {Set<Txn>} */
@@ -68,8 +72,45 @@ export function* grouped(txns, at) {
     const by = takers.findLast(isComplete) ?? takers.at(-1)
     if (by) change.undone = { by, partial: !isComplete(by) }
     if (change.undo && !isUndone(change)) undos.push(change)
+    const isPlain = change.parts === 1 && !change.undo && !change.undone
+    const start = isPlain ? startOfRun(txns, i, undos) : i
+    if (i - start >= longestRun) {
+      Object.assign(change, { repeats: i - start, from: txns[start].rev })
+      i = start
+    }
     yield change
   }
+}
+
+// similar reports whether two transactions look like a program rewriting its file.
+/** @param {Txn} a @param {Txn} b */
+const similar = (a, b) =>
+  a.changes.length === 1 &&
+  b.changes.length === 1 &&
+  a.changes[0].path === b.changes[0].path &&
+  !a.changes[0].del &&
+  !b.changes[0].del &&
+  a.reason === b.reason &&
+  who(a.author) === who(b.author)
+
+// startOfRun returns the index at which the similar transactions up to txns[i] begin. A run ends with
+// its day, and at a rev that one of undos names. It can fill the journal, and each new change draws
+// it again, so a binary search spares it the parsing of all times.
+/** @param {Txn[]} txns @param {number} i @param {Grouped[]} undos */
+function startOfRun(txns, i, undos) {
+  if (i === 0 || !similar(txns[i], txns[i - 1])) return i
+  const midnight = new Date(txns[i].time).setHours(0, 0, 0, 0)
+  let firstOfDay = 0
+  for (let end = i; firstOfDay < end;) {
+    const middle = (firstOfDay + end) >> 1
+    if (Date.parse(txns[middle].time) < midnight) firstOfDay = middle + 1
+    else end = middle
+  }
+  let start = i
+  /** @param {Grouped} undo */
+  const namesPrevious = (undo) => names(undo, txns[start - 1].rev)
+  while (start > firstOfDay && similar(txns[i], txns[start - 1]) && !undos.some(namesPrevious)) start--
+  return start
 }
 
 /** @param {Grouped} change */
