@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"slices"
@@ -81,7 +80,7 @@ func (p *Publisher) Close() error { return p.s.Close() }
 
 // parseReport returns the content of a session's file. The report is nil unless it is a valid one.
 func parseReport(f client.File) (session.Record, *Report) {
-	if !bytes.Contains(f.Value, []byte(`"note"`)) { // most sessions, which a view need not decode twice
+	if !session.MayHaveNote(f.Value) {
 		return session.Record{}, nil
 	}
 	var n note
