@@ -226,15 +226,15 @@ func TestViewWithoutMajority(t *testing.T) {
 	})
 }
 
-// Fifty pages keep a node busy for a sixth of the time at most. Those with the same rights share its reads.
+// Fifty pages keep a node busy for a tenth of the time at most. Those with the same rights share its reads.
 func TestLoadOfViews(t *testing.T) {
 	const tabs, length = 50, 30 * time.Second
 	for _, tt := range []struct {
 		name, rule string
 		delay      time.Duration
 	}{
-		{"wide rights", "read /**\nwrite /team/%d/**", 100 * time.Millisecond},
-		{"narrow rights", "read /lock/%d/**", 4 * time.Millisecond},
+		{"wide rights", "read /**\nwrite /team/%d/**", 50 * time.Millisecond},
+		{"narrow rights", "read /lock/%d/**", 2 * time.Millisecond},
 	} {
 		source := &slowSource{delay: tt.delay}
 		onSite(t, doozertest.Options{Keys: true}, source, func(s site) {
@@ -256,7 +256,7 @@ func TestLoadOfViews(t *testing.T) {
 				})
 			}
 			pages.Wait()
-			if busy := time.Duration(source.views.Load()-1) * tt.delay; busy > time.Since(began)/6 {
+			if busy := time.Duration(source.views.Load()-1) * tt.delay; busy > time.Since(began)/10 {
 				s.t.Errorf("%s: busy for %v of %v", tt.name, busy, time.Since(began))
 			}
 		})
