@@ -153,6 +153,7 @@ func (h *host) checkStop(t *testing.T) {
 func (h *host) testHealthCheck(t *testing.T) {
 	addr := h.ip + ":8080"
 	h.run(t, "touch /srv/health; systemd-run --unit web python3 -m http.server --directory /srv 8080")
+	defer h.run(t, "systemctl stop web") // testExec needs its port
 	h.await(t, "curl -f "+addr+"/health")
 	start := strings.ReplaceAll(between(t, "docs/services.md", "```ini\n", "```"), "10.0.0.7:8080", addr)
 	h.startApp(t, start, between(t, "docs/services.md", "Its key needs `", "`"))
