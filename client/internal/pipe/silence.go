@@ -47,9 +47,9 @@ const (
 //
 // Set OnSilent before use. A Monitor is safe for concurrent use.
 type Monitor struct {
-	// OnSilent is called with the age of an unanswered ping: after silentAfter,
-	// after CloseAfter, and whenever that age has doubled. When the silence ends, it is
-	// called with zero. Locks are held then, and it must not block.
+	// OnSilent is called when a stream's ping has been unanswered for silentAfter, for
+	// CloseAfter, and whenever that time has doubled. It gets the result of Silence. When
+	// the silence ends, it is called with zero. Locks are held then, and it must not block.
 	OnSilent func(waited time.Duration)
 
 	mu      sync.Mutex // acquired after the mutex of a stream
@@ -163,6 +163,18 @@ func (s *Stream) waited(now time.Time) time.Duration {
 	return min(now.Sub(s.pinged), now.Sub(s.m.moving)-pingAfter)
 }
 
+// nextReport returns the age of the ping at which OnSilent is called next. The caller
+// holds s.m.mu.
+func (s *Stream) nextReport() time.Duration {
+	switch {
+	case s.silence == 0:
+		return silentAfter
+	case s.silence < CloseAfter:
+		return CloseAfter
+	}
+	return 2 * s.silence
+}
+
 // Silence returns the longest age of a ping that OnSilent has reported, or zero if the
 // node is not silent.
 func (m *Monitor) Silence() time.Duration {
@@ -196,7 +208,8 @@ func (m *Monitor) checkAt(t time.Time) {
 // check takes the steps that are due, and sets the timer for the next one.
 func (m *Monitor) check() {
 	runtime.Gosched() // waits for a processor, like the goroutine that reads a response
-	var steps []func()
+	var pings []func()
+	isSilent := false
 	m.mu.Lock()
 	now := time.Now()
 	lag := now.Sub(cmp.Or(m.next, now))
@@ -209,22 +222,25 @@ func (m *Monitor) check() {
 		case s.pinged.IsZero():
 			s.pinged = now
 			s.extended = false
-			steps = append(steps, s.ping)
+			pings = append(pings, s.ping)
 			m.checkAt(now.Add(silentAfter))
-		case waited < silentAfter:
-			m.checkAt(now.Add(silentAfter - waited))
+		case waited < s.nextReport():
+			m.checkAt(now.Add(s.nextReport() - waited))
 		case lag > 0 && !s.extended:
 			s.extended = true
 			s.pinged = s.pinged.Add(min(2*lag, now.Sub(s.pinged)))
-			m.checkAt(now.Add(silentAfter - s.waited(now)))
+			m.checkAt(now.Add(s.nextReport() - s.waited(now)))
 		default:
 			s.silence = waited
-			steps = append(steps, func() { m.OnSilent(waited) })
-			m.checkAt(now.Add(max(CloseAfter-waited, waited)))
+			isSilent = true
+			m.checkAt(now.Add(s.nextReport() - waited))
 		}
 	}
 	m.mu.Unlock()
-	for _, step := range steps {
-		step()
+	for _, ping := range pings {
+		ping()
+	}
+	if isSilent {
+		m.OnSilent(m.Silence())
 	}
 }

@@ -60,6 +60,14 @@ func TestMonitor(t *testing.T) {
 			time.Sleep(500 * ms)
 			b.Responded()
 		}, []string{"400ms ping a", "800ms silent", "1.9s final"}},
+		{"a stream that falls silent later delays no report", func(m *Monitor, a, b *Stream) {
+			a.Expect(time.Now())
+			b.Expect(time.Now().Add(1000 * ms))
+		}, []string{"400ms ping a", "800ms silent", "1.4s ping b", "1.8s silent", "1.9s final"}},
+		{"it does not hide the longer silence", func(m *Monitor, a, b *Stream) {
+			a.Expect(time.Now())
+			b.Expect(time.Now().Add(1100 * ms))
+		}, []string{"400ms ping a", "800ms silent", "1.5s ping b", "1.9s final"}},
 		{"a long transfer may pause", func(m *Monitor, a, b *Stream) {
 			a.Expect(time.Now())
 			for range 10 {
@@ -100,7 +108,7 @@ func TestMonitor(t *testing.T) {
 			time.Sleep(500 * ms)
 			starve(m, time.Second)
 			starve(m, time.Second)
-		}, []string{"400ms ping a", "2.5s silent", "3.5s final"}},
+		}, []string{"400ms ping a", "2.5s silent", "3s final"}},
 		{"removed", func(m *Monitor, a, b *Stream) {
 			a.Expect(time.Now())
 			a.Remove()
