@@ -176,8 +176,11 @@ func (s *storage) voters() map[uint64]bool {
 // While a follower receives a snapshot and loads it, the leader may make several
 // checkpoints. If it then dropped the entries after the snapshot, the follower
 // would need another one, and under constant writes it would never catch up. So the
-// leader keeps these entries until the follower has caught up with a checkpoint or
+// leader keeps these entries until the follower has passed the newest checkpoint or
 // has lost its connection, or until the log exceeds Limits.CatchUpBytes.
+//
+// Raft's progress doesn't show who loads a snapshot: a late acknowledgement of earlier
+// entries moves it back before the snapshot. So core.catchingUp records that.
 
 // keepFrom keeps the entries after index for the receiver of a snapshot. The caller
 // holds mu.
@@ -212,23 +215,21 @@ func (c *core) releaseLog() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := s.kept
-	if before == 0 {
-		return
-	}
 	s.kept = 0
-	if c.role != raft.StateLeader {
+	if before == 0 || c.role != raft.StateLeader {
+		clear(c.catchingUp)
 		return
 	}
 	c.raw.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
-		has := p.Match // the index that the follower has, or will have
-		switch p.State {
-		case tracker.StateSnapshot:
-			has = max(p.Match, p.PendingSnapshot)
-		case tracker.StateProbe:
-			has = p.Next - 1
+		received, isCatchingUp := c.catchingUp[id]
+		has := max(received, p.Match) // the index that the follower has, or will have
+		// The snapshot alone may reach the checkpoint. Only a later entry shows that appends work.
+		caughtUp := p.State == tracker.StateReplicate && p.Match > s.checkpoint.Index
+		if !isCatchingUp || caughtUp || has < before {
+			delete(c.catchingUp, id)
+			has = p.PendingSnapshot // 0 unless a snapshot is being sent
 		}
-		caughtUp := p.State == tracker.StateReplicate && has >= s.checkpoint.Index
-		if id != c.cfg.ID && has >= before && !caughtUp && c.cfg.Transport.Connected(id) {
+		if has >= before && c.cfg.Transport.Connected(id) {
 			s.keepFrom(has)
 		}
 	})

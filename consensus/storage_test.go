@@ -229,6 +229,54 @@ func TestCatchUpUnderWrites(t *testing.T) {
 	}
 }
 
+// TestLogIsKeptForSlowFollower lets node 3 receive a snapshot, and then acknowledge one index.
+// The leader must keep the entries after the snapshot until node 3 has passed a checkpoint.
+func TestLogIsKeptForSlowFollower(t *testing.T) {
+	for name, behind := range map[string]uint64{"an entry before the snapshot": 1, "only the snapshot": 0} {
+		t.Run(name, func(t *testing.T) {
+			l := newLedLab(t, &raftpb.ConfState{Voters: []uint64{1, 2, 3}})
+			leader := l.cores[0]
+			c := leader.c
+			l.cut[[2]uint64{1, 3}] = true
+			respond := func(typ raftpb.MessageType, index uint64) {
+				m := &raftpb.Message{Type: typ.Enum(), From: new(uint64(3)), To: new(uint64(1)), Term: new(c.term), Index: &index}
+				c.receive(l.now, 3, []*raftpb.Message{m})
+				l.run(leader)
+			}
+			// compact writes two entries, makes a checkpoint, and returns the index after
+			// which the log then begins.
+			compact := func() uint64 {
+				l.tick()
+				l.tick()
+				c.storage.recordCheckpoint(Meta{leader.applied, c.term, c.storage.confState()})
+				if err := c.storage.compact(leader.applied, c.term, c.limits.CatchUpBytes); err != nil {
+					t.Fatal(err)
+				}
+				return leader.log.state().base
+			}
+
+			snapshot := compact()
+			c.unreachable(3)
+			respond(raftpb.MsgHeartbeatResp, 0)
+			if got := c.progressOf(3).PendingSnapshot; got != snapshot {
+				t.Fatalf("the leader sends a snapshot of index %d, want %d", got, snapshot)
+			}
+			c.snapshotSent(3, true)
+			respond(raftpb.MsgAppResp, snapshot-behind)
+			c.snapshotSent(3, false) // node 3 has no room for a second one
+			if got := compact(); got != snapshot {
+				t.Errorf("the log begins after %d, want %d", got, snapshot)
+			}
+
+			l.tick()
+			respond(raftpb.MsgAppResp, leader.applied)
+			if got := compact(); got != leader.applied {
+				t.Errorf("after node 3 has caught up, the log begins after %d, want %d", got, leader.applied)
+			}
+		})
+	}
+}
+
 // TestCompactReplacedLog compacts the log of a former leader that has kept entries
 // for a follower, and then installed a snapshot. It must not fail.
 func TestCompactReplacedLog(t *testing.T) {
