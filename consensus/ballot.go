@@ -32,6 +32,9 @@ const slowestVote = 30 * time.Second
 // A candidate with a fast disk can't know that it needs a slow one. If a vote arrives after it has
 // given up, it waits longer in its next campaigns: by twice the time that this vote took.
 //
+// The successor of a transfer can't afford to learn that way, because the old leader may win the
+// next campaign. So it waits longer at once: by twice the time that the last commit took.
+//
 // A voter waits until its candidate campaigns again or disconnects.
 //
 // A ballot only delays campaigns, so safety doesn't depend on it. Owned by the core.
@@ -76,6 +79,7 @@ func (b *ballot) observe(c *core, st *raft.BasicStatus) {
 			b.supporters = slices.DeleteFunc(memberIDs(c.storage.confState()), func(id uint64) bool {
 				return id == c.leader || !c.cfg.Transport.Connected(id)
 			})
+			b.extension = 2 * min(c.commitTimer.last, slowestVote)
 		}
 	}
 }
@@ -185,6 +189,31 @@ func (c *core) campaignTerm() uint64 {
 		return c.term
 	}
 	return 0
+}
+
+// commitTimer measures the time from the arrival of an entry to its commit, for one entry at a
+// time. It tells a follower how slow the disks of a majority are. Owned by the core.
+type commitTimer struct {
+	// index is the entry that is being timed, or 0.
+	index uint64
+	// arrived is the time at which that entry arrived.
+	arrived time.Time
+	// last is the latest result in this term, or 0.
+	last time.Duration
+}
+
+func (t *commitTimer) recordAppend(now time.Time, index uint64) {
+	if t.index == 0 {
+		t.index = index
+		t.arrived = now
+	}
+}
+
+func (t *commitTimer) recordCommit(now time.Time, index uint64) {
+	if t.index != 0 && t.index <= index {
+		t.last = now.Sub(t.arrived)
+		t.index = 0
+	}
 }
 
 // tieBreaker prevents a split vote between two nodes with equal logs whose pre-votes
