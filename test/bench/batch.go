@@ -18,6 +18,9 @@ import (
 // batchArg as the first argument makes the process run the batch on its standard input.
 const batchArg = "-batch"
 
+// loadPrefix is the directory of options.loadFiles.
+const loadPrefix = "/load"
+
 // batch is a series of steps on one set of fresh servers. It runs in a process of its
 // own, so that it can use the client of another revision, and inherits no heap from
 // the previous batch.
@@ -154,7 +157,7 @@ func (b *batch) run(ready barriers) error {
 		duration: b.Sizes.For, warmup: b.Sizes.Warm, settle: b.Sizes.Settle, idle: b.Sizes.Idle, rest: b.Sizes.Rest,
 		files: b.Sizes.Files, programs: b.Sizes.Programs,
 		value: tableValue, dir: b.Dir, bin: b.Bin,
-		loadFiles: newFileSet("/load", b.Sizes.Keys, tableValue),
+		loadFiles: newFileSet(loadPrefix, b.Sizes.Keys, tableValue),
 	}
 	servers := newSystem(b.Servers)
 	var links network

@@ -58,7 +58,7 @@ func parseComparison(args []string) (*comparison, error) {
 	})
 	fs.StringVar(&c.out, "out", "bench-results", "`directory` for table.json, which has every figure of every round")
 	fs.StringVar(&c.profile, "profile", "", "write profiles of doozer's nodes and clients below this `directory`; profiling distorts the figures")
-	fs.StringVar(&c.docs, "docs", "", "write the results to performance.md in this `directory`; with all rows, implies -redis")
+	fs.StringVar(&c.docs, "docs", "", "write the results to performance.md in this `directory`; without -rows, measure its tables except those of memory and Redis")
 	redis := fs.Bool("redis", false, "also measure Redis failover beside Sentinel")
 	fs.IntVar(&c.trials, "trials", 3, "`number` of trials of each fault of Redis")
 	list := fs.Bool("list", false, "list the names of all rows")
@@ -85,13 +85,16 @@ func parseComparison(args []string) (*comparison, error) {
 	if len(c.rows) == 0 {
 		return nil, fmt.Errorf("-rows: no name matches %q; see -list", *rows)
 	}
-	if c.docs != "" && (len(c.rows) < len(allRows) && c.onlyPart() == "" || !c.withEtcd || c.profile != "") {
-		return nil, errors.New("-docs needs all rows, or all rows of memory, of million- or of backup and restore, with etcd and without -profile")
+	if c.docs != "" && *rows == "" {
+		c.rows = slices.DeleteFunc(c.rows, func(r row) bool { return !slices.Contains(pageParts, r.part) })
+	}
+	if c.docs != "" && (*rows != "" && c.onlyPart() == "" || !c.withEtcd || c.profile != "") {
+		return nil, errors.New("-docs needs etcd and no -profile; -rows may only select all rows of memory, of million- or of backup and restore")
 	}
 	if c.together && (c.withEtcd || *revs == "") {
 		return nil, errors.New("-together needs -revs and -etcd=false")
 	}
-	if !*redis && (c.docs == "" || c.onlyPart() != "") {
+	if !*redis {
 		c.trials = 0
 	}
 	c.revs = strings.FieldsFunc(*revs, func(r rune) bool { return r == ',' })
@@ -156,8 +159,8 @@ func (c *comparison) run() error {
 	}
 	fmt.Printf("\n%s, commit %s, in %v\n", c.Machine, c.Revision, time.Since(c.Started).Round(time.Second))
 	tables := []string{
-		c.table(mainPart), c.table(memoryPart), c.table(millionPart), c.table(backupPart), c.table(morePart),
-		c.table(latencyPart), c.table(portPart), c.table(firstPart), c.redisTable(),
+		c.table(mainPart), c.table(alonePart), c.table(shellPart), c.table(memoryPart), c.table(millionPart),
+		c.table(backupPart), c.table(morePart), c.table(latencyPart), c.table(portPart), c.table(firstPart), c.redisTable(),
 	}
 	for _, table := range tables {
 		if table != "" {

@@ -24,8 +24,8 @@
 // rows.go lists the rows. compare.go runs them in batches (batch.go), with the programs
 // that revision.go builds, and report.go prints them with their intervals (ratio.go).
 // profile.go names the profiles.
-// With -docs, the same run measures Redis failover (redis.go), and writes everything to
-// docs/performance.md (page.go).
+// With -redis, the same run measures Redis failover (redis.go). With -docs, it writes the
+// results to docs/performance.md (page.go).
 //
 // # Faults
 //
@@ -44,7 +44,8 @@
 //   - etcd-compacting is etcd-spread with automatic compaction.
 //   - doozer-etcd is doozer through its etcd port, with the clients of etcd-spread.
 //   - caller and callers make the calls. throughput.go has callers that wait for
-//     each response, latency.go callers with a fixed rate.
+//     each response, latency.go callers with a fixed rate, and alone.go a single
+//     program or shell.
 //   - work is one measurement. rows.go lists all works.
 //   - crowd is thousands of programs in child processes, each with its own client.
 //   - results holds the figures by work, system and round.

@@ -16,21 +16,13 @@ import (
 // idleHolder measures 'doozer lock' or 'etcdctl lock' with default settings, while its command
 // sleeps. The figures are sums over all threads of that process and its descendants.
 func idleHolder(s system, o *options) (figures, error) {
-	var argv []string
-	switch s := s.(type) {
-	case *doozer:
-		argv = []string{"doozer", "-a", s.target()}
-	case *etcd:
-		i, err := leading(s)
-		if err != nil {
-			return nil, err
-		}
-		argv = []string{"etcdctl", "--endpoints", s.addrs[i]}
-	default:
-		return nil, errNotDone
+	leader, err := leading(s)
+	if err != nil {
+		return nil, err
 	}
+	argv := commandLine(s, o, leader, "lock", "idle", "--", "sleep", "3600")
 	log := filepath.Join(o.dir, "holder.log")
-	holder, err := testbed.StartProcess(log, filepath.Join(o.bin, argv[0]), append(argv[1:], "lock", "idle", "--", "sleep", "3600")...)
+	holder, err := testbed.StartProcess(log, argv[0], argv[1:]...)
 	if err != nil {
 		return nil, err
 	}

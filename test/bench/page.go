@@ -92,18 +92,21 @@ func renderPage(dir string, block blockFunc) (string, error) {
 	return strings.Join(parts, markStart), nil
 }
 
-// block is the blockFunc of the table. It replaces all its blocks, so that they never mix
-// two runs. The exceptions are separateParts.
+// block is the blockFunc of the table. It replaces the blocks of pageParts together, so that they
+// never mix two runs. The exceptions are separateParts, which then name their run.
 func (c *comparison) block(name, old string) (string, bool) {
 	if part := c.onlyPart(); part != "" && name != part {
 		return old, true
+	}
+	if name == memoryPart && c.onlyPart() == "" || name == "redis" && c.trials == 0 {
+		return old, true // not measured
 	}
 	run := wrap("", fmt.Sprintf("Commit %s beside etcd %s, built with %s. Machine: %s.",
 		c.Revision, version.Version, runtime.Version(), c.Machine))
 	switch name {
 	case "run":
 		return run, true
-	case mainPart, memoryPart, millionPart, backupPart, morePart:
+	case mainPart, alonePart, shellPart, memoryPart, millionPart, backupPart, morePart:
 		var note string
 		if name == c.onlyPart() { // the block "run" describes another run
 			note = fmt.Sprintf("%sRounds: %d.\n", run, c.rounds)
@@ -132,7 +135,7 @@ func (c *comparison) method() []string {
 	return []string{
 		fmt.Sprintf(`Each figure is the median of %d rounds, rounded to two digits.
 		The systems take turns within a round, with
-		fresh nodes and default settings. Every acknowledged write is on the disks of a majority, and
+		fresh nodes, release builds and default settings. Every acknowledged write is on the disks of a majority, and
 		every read is linearizable.`, c.rounds),
 		`A ratio is the geometric mean of the ratios within each round, so it can differ from the ratio of
 		the medians. Its 95 % confidence interval follows in parentheses. If that includes 1, the table
@@ -140,7 +143,7 @@ func (c *comparison) method() []string {
 		fmt.Sprintf(`A rate is measured for %v after a warm-up of %v, on $keys files of %d random bytes, or on %d
 		of 64 KiB. Each caller waits for its response. 64 callers share 16 connections, and 1000 share 100.
 		A list returns names without values.`, c.For, c.Warm, tableValue, largeFiles),
-		`Doozer's callers use the leader. For etcd, rows with many callers run twice: with callers at the leader,
+		`Doozer's callers use the leader, unless the row says otherwise. For etcd, rows with many callers run twice: with callers at the leader,
 		and spread over the nodes. The better rate counts. The clients of doozer's etcd port are spread.`,
 		`Peak memory is the highest resident memory of each process, summed over the three nodes.`,
 		fmt.Sprintf(`Each idle program has its own client, a watch, and a session or lease with a TTL of %v.

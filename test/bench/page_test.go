@@ -62,6 +62,7 @@ func TestAPartIsReplacedAlone(t *testing.T) {
 // The real page has a place for every figure, except for three parts that are only printed.
 func TestThePageHasAllRows(t *testing.T) {
 	c, path := withPage(t, readFile(t, filepath.Join("../../docs", pageName)))
+	c.trials = 3 // as with -redis
 	for _, r := range allRows {
 		for _, system := range append([]string{r.doozer, atRev(r.doozer, c.revs[0]), atRev(r.doozer, c.revs[1])}, r.etcd...) {
 			cell := c.cell(r.work.name, system)
@@ -91,6 +92,17 @@ func TestThePageHasAllRows(t *testing.T) {
 	}
 	if n := strings.Count(page, "Commit abc "); n != 1 {
 		t.Errorf("the page names the run %d times, want once", n)
+	}
+}
+
+func TestMemoryAndRedisAreKeptUnlessMeasured(t *testing.T) {
+	const kept = "<!-- bench memory -->\nold\n<!-- /bench -->\n<!-- bench redis -->\nold\n<!-- /bench -->\n"
+	c, path := withPage(t, kept+"<!-- bench alone -->\n<!-- /bench -->\n")
+	if err := c.writePage(); err != nil {
+		t.Fatal(err)
+	}
+	if page := readFile(t, path); !strings.HasPrefix(page, kept) || !strings.Contains(page, "set at a follower") {
+		t.Errorf("want the old tables of memory and Redis, and the new one of one caller:\n%s", page)
 	}
 }
 

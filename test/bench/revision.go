@@ -38,9 +38,9 @@ func (c *comparison) build(dir string) (map[string]string, error) {
 }
 
 // buildDoozer builds doozer and doozerd of the tree src in dir.
-func buildDoozer(src, dir string, flags ...string) error {
+func buildDoozer(src, dir string) error {
 	for _, name := range []string{"doozer", "doozerd"} {
-		if err := build(src, "./cmd/"+name, filepath.Join(dir, name), flags...); err != nil {
+		if err := build(src, "./cmd/"+name, filepath.Join(dir, name)); err != nil {
 			return err
 		}
 	}
@@ -74,11 +74,10 @@ func buildRevision(rev, dir string) error {
 			return err
 		}
 	}
-	const cached = "-trimpath" // lets the build cache work, although src is a new path
-	if err := buildDoozer(src, dir, cached); err != nil {
+	if err := buildDoozer(src, dir); err != nil {
 		return err
 	}
-	return build(bench, ".", filepath.Join(dir, "bench"), cached, "-mod=mod")
+	return build(bench, ".", filepath.Join(dir, "bench"), "-mod=mod")
 }
 
 // extract writes the tree of a git revision to dir.
