@@ -123,9 +123,9 @@ func recordCommands(t *testing.T, dir string, c *testbed.Cluster, old programs) 
 // upgradeSteps applies the steps of docs/upgrading.md to the recorded commands.
 var upgradeSteps = strings.NewReplacer("if /new/b rev 999999", "if /new/b exists")
 
-// patient gives more time to a recorded command that doesn't test its timeout. A busy machine
-// needs longer than that to connect.
-var patient = strings.NewReplacer("--from 1 --timeout 100ms", "--from 1 --timeout 1m")
+// patient gives more time to the recorded commands that must connect before their timeout, which
+// takes longer on a busy machine. Those with 3s run until the timeout, so they gain only a little.
+var patient = strings.NewReplacer("--from 1 --timeout 100ms", "--from 1 --timeout 1m", "--timeout 3s", "--timeout 5s")
 
 // changedByRaise lists the commands that show the raise of a build's data to level 4: files gain
 // versions and new hashes, and a name's history begins no earlier than the root's.

@@ -66,6 +66,7 @@ func TestEtcdKeys(t *testing.T) {
 	now := buildCurrent(t)
 	for _, release := range releasesWith(t, etcdDataFile) {
 		t.Run(filepath.Base(release), func(t *testing.T) {
+			t.Parallel()
 			want, err := os.ReadFile(filepath.Join(release, etcdKeysFile))
 			if err != nil {
 				t.Fatal(err)

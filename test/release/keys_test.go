@@ -44,6 +44,7 @@ func TestKeys(t *testing.T) {
 	now := buildCurrent(t)
 	for _, release := range releasesWith(t, keysFile) {
 		t.Run(filepath.Base(release), func(t *testing.T) {
+			t.Parallel()
 			dir := t.TempDir()
 			unpack(t, filepath.Join(release, keysFile), dir)
 			n := startKeyed(t, now, dir, "a")

@@ -6,13 +6,22 @@ import (
 	"compress/gzip"
 	"crypto/rand"
 	"errors"
+	"flag"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	current "github.com/doozer-store/doozer/internal/testutil/programs"
 )
+
+func TestMain(m *testing.M) {
+	defer current.Remove()
+	flag.Set("test.parallel", "4") // the test of a release mostly waits for elections and timeouts
+	m.Run()
+}
 
 // unpack extracts a tar.gz into dir. Blocks of zeros become holes.
 func unpack(t *testing.T, archive, dir string) {
@@ -127,7 +136,7 @@ func source(t *testing.T, release string) string {
 const previousRelease = "41d9cb87"
 
 // buildCurrent builds the programs of this tree.
-func buildCurrent(t *testing.T) programs { return buildIn(t, root()) }
+func buildCurrent(t *testing.T) programs { return programs{current.Doozerd(t), current.Doozer(t)} }
 
 // pack writes a gzip file, and unpackText reads it.
 func pack(path string, text []byte) error {

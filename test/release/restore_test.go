@@ -86,6 +86,7 @@ func TestRestore(t *testing.T) {
 	now := buildCurrent(t)
 	for _, release := range releasesWith(t, archiveFile) {
 		t.Run(filepath.Base(release), func(t *testing.T) {
+			t.Parallel()
 			dir := t.TempDir()
 			unpack(t, filepath.Join(release, archiveFile), dir)
 			was := saved(t, release)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,12 +22,14 @@ func TestUpgrade(t *testing.T) {
 		return
 	}
 	now := buildCurrent(t)
+	// This one compiles a release, so it runs alone.
+	t.Run(previousRelease+"/one by one", func(t *testing.T) {
+		upgradeOneByOne(t, filepath.Join(home(), previousRelease), now)
+	})
 	for _, release := range Releases(t) {
-		t.Run(filepath.Base(release), func(t *testing.T) {
-			t.Run("at once", func(t *testing.T) { upgradeAllAtOnce(t, release, now) })
-			if filepath.Base(release) == previousRelease {
-				t.Run("one by one", func(t *testing.T) { upgradeOneByOne(t, release, now) })
-			}
+		t.Run(filepath.Base(release)+"/at once", func(t *testing.T) {
+			t.Parallel()
+			upgradeAllAtOnce(t, release, now)
 		})
 	}
 }
@@ -34,9 +37,8 @@ func TestUpgrade(t *testing.T) {
 // upgradeAllAtOnce stops all nodes, replaces the program, and starts all nodes.
 func upgradeAllAtOnce(t *testing.T, release string, now programs) {
 	was := saved(t, release)
-	c := reopen(t, release, now.doozerd)
+	c := reopenAndCompare(t, release, now, was)
 	cl := c.Client()
-	compare(t, "opened by today's program", was, cl)
 	was = was.withoutSessions()
 	replay(t, release, c, now)
 	Keep(t, "http.txt", pages(t, c))
@@ -59,6 +61,20 @@ func upgradeAllAtOnce(t *testing.T, release string, now programs) {
 	compare(t, "all nodes started again", was, cl)
 	readBack(t, cl, written)
 	c.WaitEqual(testbed.RecoverLimit)
+}
+
+// opening lets one cluster start at a time. Its contents must be read before the leader sweeps
+// the recorded sessions, which it begins to do after ten seconds.
+var opening sync.Mutex
+
+// reopenAndCompare starts a cluster on a release's data, and compares it with was, including
+// the sessions.
+func reopenAndCompare(t *testing.T, release string, now programs, was contents) *testbed.Cluster {
+	opening.Lock()
+	defer opening.Unlock()
+	c := reopen(t, release, now.doozerd)
+	compare(t, "opened by today's program", was, c.Client())
+	return c
 }
 
 // upgradeOneByOne replaces the nodes one by one while clients use the cluster.
