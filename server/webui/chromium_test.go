@@ -55,7 +55,9 @@ func openBrowser(t *testing.T, flags ...string) *browser {
 	program := need.Browser(t)
 	args := []string{"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
 		"--disable-component-update", "--disable-sync", "--disable-dev-shm-usage", "--hide-scrollbars",
-		"--remote-debugging-pipe", "--user-data-dir=" + t.TempDir()}
+		"--remote-debugging-pipe", "--user-data-dir=" + t.TempDir(),
+		// Even without a window, Chromium would start a process that draws the menu of its address bar.
+		"--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup"}
 	args = append(args, flags...)
 	if os.Geteuid() == 0 {
 		args = append(args, "--no-sandbox") // required by Chromium when it runs as root
