@@ -198,7 +198,7 @@ type commitTimer struct {
 	index uint64
 	// arrived is the time at which that entry arrived.
 	arrived time.Time
-	// last is the latest result in this term, or 0.
+	// last is the latest result under this leader, or 0.
 	last time.Duration
 }
 

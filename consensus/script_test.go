@@ -134,6 +134,8 @@ func (s *script) doAt(n *labCore, command string) {
 		n.stalled = true
 	case "sync":
 		s.sync(n)
+	case "resume":
+		delete(s.gone, id)
 	case "hang":
 		s.gone[id] = true
 	case "exit":

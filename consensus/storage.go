@@ -220,12 +220,13 @@ func (c *core) releaseLog() {
 		clear(c.catchingUp)
 		return
 	}
+	first, _ := s.FirstIndex() // a repair drops kept entries too
 	c.raw.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 		received, isCatchingUp := c.catchingUp[id]
 		has := max(received, p.Match) // the index that the follower has, or will have
 		// The snapshot alone may reach the checkpoint. Only a later entry shows that appends work.
 		caughtUp := p.State == tracker.StateReplicate && p.Match > s.checkpoint.Index
-		if !isCatchingUp || caughtUp || has < before {
+		if !isCatchingUp || caughtUp || has < before || has+1 < first {
 			delete(c.catchingUp, id)
 			has = p.PendingSnapshot // 0 unless a snapshot is being sent
 		}

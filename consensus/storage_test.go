@@ -293,3 +293,40 @@ func TestCompactReplacedLog(t *testing.T) {
 		t.Errorf("the log begins after %d, %v; want 21", h.log.state().base, err)
 	}
 }
+
+// A purge drops the kept log while node 3 loads a snapshot, so node 3 needs another one.
+// The leader must keep the log for that one.
+func TestLogIsKeptAfterPurge(t *testing.T) {
+	l := newLedLab(t, &raftpb.ConfState{Voters: []uint64{1, 2, 3}})
+	leader := l.cores[0]
+	c := leader.c
+	l.cut[[2]uint64{1, 3}] = true
+	respond := func(typ raftpb.MessageType, index uint64) {
+		m := &raftpb.Message{Type: typ.Enum(), From: new(uint64(3)), To: new(uint64(1)), Term: new(c.term), Index: &index}
+		c.receive(l.now, 3, []*raftpb.Message{m})
+		l.run(leader)
+	}
+	compact := func() uint64 {
+		l.tick()
+		l.tick()
+		c.storage.recordCheckpoint(Meta{leader.applied, c.term, c.storage.confState()})
+		if err := c.storage.compact(leader.applied, c.term, c.limits.CatchUpBytes); err != nil {
+			t.Fatal(err)
+		}
+		return leader.log.state().base
+	}
+	loaded := compact()
+	c.unreachable(3)
+	respond(raftpb.MsgHeartbeatResp, 0)
+	c.snapshotSent(3, true)
+	compact()
+	if err := c.storage.Compact(leader.applied, c.term); err != nil { // the purge
+		t.Fatal(err)
+	}
+	respond(raftpb.MsgAppResp, loaded)
+	respond(raftpb.MsgHeartbeatResp, 0)
+	second := c.progressOf(3).PendingSnapshot
+	if base := compact(); second == 0 || base != second {
+		t.Errorf("the second snapshot has index %d, but the log begins after %d", second, base)
+	}
+}
