@@ -19,5 +19,5 @@ func shapesModule() []byte {
 		text = append(text, " },\n"...)
 	}
 	return fmt.Appendf(text, "]\nexport const marks = { part: RegExp(%q), continues: RegExp(%q), undo: RegExp(%q) }\n",
-		marks.Part, marks.Continues, marks.Undo)
+		marks.Part(), marks.Continues(), marks.Undo())
 }
