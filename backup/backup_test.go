@@ -38,7 +38,7 @@ func changedSample(t *testing.T, n int, change func(k, v []byte) []byte) []byte 
 	c := store.Command{Kind: store.Write, Ops: []store.Op{{Path: "/a", Value: bytes.Repeat([]byte("state"), n)}}}
 	st.Apply(1, 1, c.Append(nil))
 	var state bytes.Buffer
-	_, err := checkpoint.Write(&state, checkpoint.Meta{Index: 1}, func(put func(k, v []byte) error) error {
+	_, err := checkpoint.WriteStream(&state, checkpoint.Meta{Index: 1}, func(put func(k, v []byte) error) error {
 		return st.Snapshot(func(k, v []byte) error { return put(k, change(k, v)) })
 	})
 	head, headErr := Header{Rev: 7, Files: 3, Size: int64(state.Len())}.Encode()

@@ -20,17 +20,17 @@ type Checker struct {
 	// Nil means a sumChecker.
 	state io.WriteCloser
 
-	head   []byte // input until the header is complete
-	header Header
-	known  bool
-	bytes  int64 // size of the state so far
+	head      []byte // input until the header is complete
+	header    Header
+	hasHeader bool
+	bytes     int64 // size of the state so far
 }
 
 // Write implements io.Writer. It returns an error that wraps ErrDamaged, or an
 // error for a newer format.
 func (c *Checker) Write(p []byte) (int, error) {
 	all := len(p)
-	if !c.known {
+	if !c.hasHeader {
 		c.head = append(c.head, p...)
 		// The header is small, so it arrives in the first write or two.
 		if bytes.Count(c.head, []byte("\n")) < 2 && len(c.head) <= 2*maxHeader {
@@ -42,7 +42,7 @@ func (c *Checker) Write(p []byte) (int, error) {
 			return 0, err
 		}
 		c.header = h
-		c.known = true
+		c.hasHeader = true
 		if c.state == nil {
 			c.state = &sumChecker{sum: sha256.New(), left: h.Size - sha256.Size}
 		}
@@ -78,7 +78,7 @@ func (c *Checker) passOn(p []byte) error {
 
 // Finish returns the header if a complete and undamaged backup was written.
 func (c *Checker) Finish() (Header, error) {
-	if !c.known || c.bytes < c.header.Size {
+	if !c.hasHeader || c.bytes < c.header.Size {
 		return Header{}, fmt.Errorf("%w: it is cut short", ErrDamaged)
 	}
 	if err := c.state.Close(); err != nil {

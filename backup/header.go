@@ -22,8 +22,8 @@ const maxHeader = 1 << 20
 // ErrDamaged means that the file is not a backup, or was changed.
 var ErrDamaged = errors.New("damaged backup")
 
-// ErrNone means that the file does not start like a backup. It may be encrypted.
-var ErrNone = fmt.Errorf("%w: it does not start with a backup header", ErrDamaged)
+// ErrNoHeader means that the file does not start like a backup. It may be encrypted.
+var ErrNoHeader = fmt.Errorf("%w: it does not start with a backup header", ErrDamaged)
 
 // Header describes the content of a backup.
 type Header struct {
@@ -86,7 +86,7 @@ func ReadHeader(r *bufio.Reader) (Header, error) {
 			lines[i] = append(lines[i], part...)
 			switch {
 			case i == 0 && !isHeader(lines[0]), len(lines[i]) > maxHeader:
-				return Header{}, ErrNone
+				return Header{}, ErrNoHeader
 			case err == io.EOF:
 				return Header{}, fmt.Errorf("%w: it is cut short", ErrDamaged)
 			case err != nil && err != bufio.ErrBufferFull:

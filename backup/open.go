@@ -62,14 +62,14 @@ type stickyReader struct {
 	err error
 }
 
-func (l *stickyReader) Read(p []byte) (n int, err error) {
-	if l.err == nil {
-		l.err = l.ctx.Err()
+func (s *stickyReader) Read(p []byte) (n int, err error) {
+	if s.err == nil {
+		s.err = s.ctx.Err()
 	}
-	if l.err == nil {
-		n, l.err = l.Reader.Read(p)
+	if s.err == nil {
+		n, s.err = s.Reader.Read(p)
 	}
-	return n, l.err
+	return n, s.err
 }
 
 // gunzipReader returns an error if data follows the compressed stream.
@@ -78,10 +78,10 @@ type gunzipReader struct {
 	rest *bufio.Reader
 }
 
-func (u *gunzipReader) Read(p []byte) (int, error) {
-	n, err := u.z.Read(p)
+func (g *gunzipReader) Read(p []byte) (int, error) {
+	n, err := g.z.Read(p)
 	if err == io.EOF {
-		if _, more := u.rest.ReadByte(); more == nil {
+		if _, more := g.rest.ReadByte(); more == nil {
 			err = fmt.Errorf("%w: it has extra data at the end", ErrDamaged)
 		} else {
 			err = more

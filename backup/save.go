@@ -48,7 +48,7 @@ func Save(ctx context.Context, file string, o Options, from func(io.Writer) erro
 	defer part.Close()
 	var h Header
 	err = wholefile.Replace(file, part, wholefile.Options{KeepOpen: true}, func(io.Writer) (err error) {
-		h, err = write(ctx, outputFile{part, &wholefile.Paced{File: part}}, strings.HasSuffix(file, ".gz"), o, from)
+		h, err = write(ctx, outputFile{part, &wholefile.PacedWriter{File: part}}, strings.HasSuffix(file, ".gz"), o, from)
 		return err
 	})
 	return h, err
@@ -129,8 +129,8 @@ type outputFile struct {
 
 // Write adds a remedy to the error for a full disk. It also replaces EPIPE, which
 // commands treat as success, because half a backup is useless.
-func (t outputFile) Write(p []byte) (int, error) {
-	n, err := t.w.Write(p)
+func (f outputFile) Write(p []byte) (int, error) {
+	n, err := f.w.Write(p)
 	switch {
 	case wholefile.NoRoom(err):
 		err = fmt.Errorf("%w: free some space there, or write to another disk", err)

@@ -65,17 +65,17 @@ type Awaited struct {
 // if the store does not reach Before in time.
 func (c *Client) Await(ctx context.Context, a Await) (Awaited, error) {
 	wait := min(a.For, maxAwaitTime)
-	waits := wait > 0 && c.reserve(&a)
+	waits := wait > 0 && c.reserveAwait(&a)
 	if !waits {
 		wait = 0
 	}
 	res, err := c.await(ctx, &a, wait)
 	switch {
 	case waits && (err == nil || errors.Is(err, ErrBadRequest)):
-		c.release()
+		c.releaseAwait()
 	case waits:
 		// The node may keep the request until wait has passed.
-		time.AfterFunc(wait, c.release)
+		time.AfterFunc(wait, c.releaseAwait)
 	case err == nil && !a.endsWith(res):
 		_ = c.sleep(ctx, min(a.For, awaitPause), nil)
 	}
@@ -97,7 +97,7 @@ func (c *Client) await(ctx context.Context, a *Await, wait time.Duration) (Await
 		req.Few = &doozerpb.AwaitRequest_Few{Before: a.Before, AtMost: uint64(a.AtMost)}
 	}
 	var res doozerpb.AwaitResponse
-	if err := c.run(ctx, k, req, &res); err != nil {
+	if err := c.doProto(ctx, k, req, &res); err != nil {
 		return Awaited{}, err
 	}
 	out := Awaited{Rev: res.GetRev(), Waited: res.GetWaited(), Older: int(res.GetOlder())}
@@ -108,9 +108,9 @@ func (c *Client) await(ctx context.Context, a *Await, wait time.Duration) (Await
 	return out, nil
 }
 
-// reserve acquires one of the maxAwaits tokens. It returns false if none is free.
+// reserveAwait acquires one of the maxAwaits tokens. It returns false if none is free.
 // Waiters for a semaphore can watch instead, so they leave half of the tokens to others.
-func (c *Client) reserve(a *Await) bool {
+func (c *Client) reserveAwait(a *Await) bool {
 	if a.AtMost > 0 && len(c.awaits) >= maxAwaits/2 {
 		return false
 	}
@@ -122,4 +122,4 @@ func (c *Client) reserve(a *Await) bool {
 	}
 }
 
-func (c *Client) release() { <-c.awaits }
+func (c *Client) releaseAwait() { <-c.awaits }

@@ -82,7 +82,7 @@ func TestAwaitsAreBounded(t *testing.T) {
 		own := mustSet(t, cl, "/l/c", "")
 		c.nodes[0].setHook(func(r *doozerpb.Request) fault { return fault{drop: r.GetAwait().GetWaitMs() > 0} })
 		for range maxAwaits - 1 {
-			cl.reserve(&Await{})
+			cl.reserveAwait(&Await{})
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
@@ -118,10 +118,10 @@ func TestAwaitsForFewLeaveRoom(t *testing.T) {
 			t.Errorf("at an old node: got %v, want ErrBadRequest", err)
 		}
 		reserved := 0
-		for cl.reserve(&few) {
+		for cl.reserveAwait(&few) {
 			reserved++
 		}
-		if reserved != maxAwaits/2 || !cl.reserve(&Await{}) {
+		if reserved != maxAwaits/2 || !cl.reserveAwait(&Await{}) {
 			t.Errorf("%d Awaits for few files may wait, want %d and room for others", reserved, maxAwaits/2)
 		}
 	})

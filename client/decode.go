@@ -35,17 +35,17 @@ const (
 	fieldListGaps  = 5
 )
 
-// entry is a decoded File message.
-type entry struct {
+// decodedFile is a decoded File message.
+type decodedFile struct {
 	File
 	isDir bool
 	hash  uint64
 }
 
 // decode replaces e with the File in b. It reuses the strings that stay the same.
-func (e *entry) decode(b []byte) error {
+func (e *decodedFile) decode(b []byte) error {
 	path, author, message := e.Path, e.Author, e.Message
-	*e = entry{}
+	*e = decodedFile{}
 	text := func(b []byte, like string) string {
 		if string(b) == like {
 			return like
@@ -86,7 +86,7 @@ func (e *entry) decode(b []byte) error {
 }
 
 // decodeGet decodes a GetResponse into e, which has the path of the request.
-func (e *entry) decodeGet(b []byte) error {
+func (e *decodedFile) decodeGet(b []byte) error {
 	return frame.EachField(b, func(f frame.Field) error {
 		if f.Num != fieldGetFile {
 			return nil
@@ -95,17 +95,17 @@ func (e *entry) decodeGet(b []byte) error {
 	})
 }
 
-func (e *entry) info() Info {
+func (e *decodedFile) info() Info {
 	return Info{
 		Path: e.Path, IsDir: e.isDir, Rev: e.Rev, Len: e.Len, Time: e.Time, Author: e.Author, Message: e.Message,
 		Hash: e.hash, Created: e.Created, Version: e.Version,
 	}
 }
 
-// written is a decoded SetResponse.
-type written struct{ rev int64 }
+// setResult is a decoded SetResponse.
+type setResult struct{ rev int64 }
 
-func (w *written) decode(b []byte) error {
+func (w *setResult) decode(b []byte) error {
 	return frame.EachField(b, func(f frame.Field) error {
 		if f.Num == fieldSetRev {
 			w.rev = int64(f.Varint)
@@ -114,8 +114,8 @@ func (w *written) decode(b []byte) error {
 	})
 }
 
-// page is a ListResponse whose entries are still encoded.
-type page struct {
+// encodedPage is a ListResponse whose entries are still encoded.
+type encodedPage struct {
 	encoded []byte
 	entries int
 	rev     int64
@@ -123,7 +123,7 @@ type page struct {
 	gaps    []Gap
 }
 
-func (p *page) decode(b []byte) error {
+func (p *encodedPage) decode(b []byte) error {
 	p.encoded = b
 	return frame.EachField(b, func(f frame.Field) error {
 		switch f.Num {
@@ -145,7 +145,7 @@ var errStopped = errors.New("stopped")
 
 // each decodes one entry after another into e, and calls fn until it returns false.
 // each then returns errStopped.
-func (p *page) each(e *entry, fn func() bool) error {
+func (p *encodedPage) each(e *decodedFile, fn func() bool) error {
 	return frame.EachField(p.encoded, func(f frame.Field) error {
 		if f.Num != fieldListFiles {
 			return nil

@@ -24,8 +24,8 @@ func FuzzDecodePage(f *testing.F) {
 	f.Add(b)
 	f.Add(b[:len(b)-5])
 	f.Fuzz(func(t *testing.T, b []byte) {
-		decode := func(b []byte) (p page, files []File, infos []Info, err error) {
-			var e entry
+		decode := func(b []byte) (p encodedPage, files []File, infos []Info, err error) {
+			var e decodedFile
 			if err = p.decode(b); err == nil {
 				err = p.each(&e, func() bool {
 					files = append(files, e.File)

@@ -194,7 +194,7 @@ func errorOf(e *doozerpb.Error) error {
 	case doozerpb.Code_OK:
 		return fmt.Errorf("%w: the node sent an error without a code: %s", ErrInternal, e.GetMessage())
 	case doozerpb.Code_DEADLINE:
-		return &route.Causes{Text: "the node stopped waiting just before the deadline: " + e.GetMessage(), Is: []error{sentinel}}
+		return &route.MultiError{Text: "the node stopped waiting just before the deadline: " + e.GetMessage(), Errs: []error{sentinel}}
 	}
 	// Remove the path, since OpError names it.
 	message := strings.TrimPrefix(e.GetMessage(), strconv.Quote(e.GetPath())+": ")
@@ -202,7 +202,7 @@ func errorOf(e *doozerpb.Error) error {
 	case message == "" || message == sentinel.Error():
 		return sentinel
 	case strings.HasPrefix(message, sentinel.Error()): // a message may begin with the text of its code
-		return &route.Causes{Text: message, Is: []error{sentinel}}
+		return &route.MultiError{Text: message, Errs: []error{sentinel}}
 	}
 	return fmt.Errorf("%w: %s", sentinel, message)
 }
@@ -243,7 +243,7 @@ func noReplyError(l *route.Link) error {
 
 // streamError returns the error of an attempt whose stream broke.
 func streamError(l *route.Link, cause error) error {
-	if route.Denied(cause) {
+	if route.IsDenied(cause) {
 		return fmt.Errorf("%w: %s: %s", ErrDenied, l.Node.Addr, route.StreamText(cause))
 	}
 	return fmt.Errorf("lost node %d (%s): %s", l.Status().ID, l.Node.Addr, route.StreamText(cause))
@@ -281,8 +281,8 @@ func watchError(e *doozerpb.Error, err error) error {
 		return errorOf(e)
 	case ok:
 		late := &TooLateError{Oldest: restored.rev}
-		return &route.Causes{Text: late.Error() + ": " + err.Error(), Is: []error{late}}
-	case route.Denied(err):
+		return &route.MultiError{Text: late.Error() + ": " + err.Error(), Errs: []error{late}}
+	case route.IsDenied(err):
 		return fmt.Errorf("%w: %s", ErrDenied, route.StreamText(err))
 	}
 	return err
@@ -294,7 +294,7 @@ func rpcError(err error) error {
 	case e != nil:
 		return errorOf(e)
 	case status.Code(err) == codes.DeadlineExceeded:
-		return &route.Causes{Text: "no answer in time", Is: []error{context.DeadlineExceeded, ErrUnreachable}}
+		return &route.MultiError{Text: "no answer in time", Errs: []error{context.DeadlineExceeded, ErrUnreachable}}
 	}
 	return fmt.Errorf("%w: %s", ErrUnreachable, route.StreamText(err))
 }
@@ -308,16 +308,16 @@ func unknownOutcome(cause, last error) error {
 		last = cause
 	}
 	text := ErrUnknownOutcome.Error() + ": the write may have been applied, or may still be: " + last.Error()
-	return &route.Causes{Text: text, Is: []error{ErrUnknownOutcome, cause}}
+	return &route.MultiError{Text: text, Errs: []error{ErrUnknownOutcome, cause}}
 }
 
-// outcomeStaysOpen reports whether an earlier attempt of a write may have been
+// outcomeStaysUnknown reports whether an earlier attempt of a write may have been
 // applied even though the last attempt failed with err. The store remembers the
 // result of each write that it executes, and returns it to later attempts. The
 // errors below are such results, so they are definite. All other errors come from
 // checks before the write is executed. An earlier attempt may have passed these
 // checks, because limits can differ between nodes, and access rules can change.
-func outcomeStaysOpen(err error) bool {
+func outcomeStaysUnknown(err error) bool {
 	return !isAny(err, ErrRevMismatch, ErrNotExist, ErrIsDir, ErrNotDir)
 }
 

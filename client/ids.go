@@ -10,10 +10,10 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// lease is one client id and its sequence numbers. The first three fields are
+// registeredID is one client id and its sequence numbers. The first three fields are
 // constant; ids.mu guards the others.
-type lease struct {
-	client uint64
+type registeredID struct {
+	id uint64
 	// timeline is the timeline in which the id was registered. The id is not valid in any
 	// other timeline.
 	timeline pipe.Timeline
@@ -25,21 +25,21 @@ type lease struct {
 	// Invariant: low <= next <= low+window.
 	next, low uint64
 	done      []bool
-	// room is notified when a number becomes free after all were in use.
-	room sleep.Broadcast
+	// seqFreed is notified when a number becomes free after all were in use.
+	seqFreed sleep.Broadcast
 }
 
-// ids assigns ids to writes. It registers a client id before the first write, and
+// idAllocator assigns ids to writes. It registers a client id before the first write, and
 // another one whenever the cluster has forgotten the current one.
 //
 // The store applies a write only if seq < ack+window, and it forgets the results
 // below ack. So ids assigns numbers only within the window above the lowest number
 // in use. A number is released only when the write's caller has the result, or when
 // the write will not be sent again.
-type ids struct {
+type idAllocator struct {
 	mu sync.Mutex
-	// cur is the lease for the next write, or nil.
-	cur *lease
+	// current is the lease for the next write, or nil.
+	current *registeredID
 	// registering is non-nil while a goroutine registers a client id. It is closed
 	// when the registration finishes.
 	registering chan struct{}
@@ -48,31 +48,31 @@ type ids struct {
 }
 
 // acquire assigns an id to k. It waits until one is available.
-func (d *ids) acquire(ctx context.Context, k *call) error {
+func (a *idAllocator) acquire(ctx context.Context, k *call) error {
 	for {
-		d.mu.Lock()
-		l := d.cur
+		a.mu.Lock()
+		l := a.current
 		if l != nil && l.next-l.low < l.window {
-			k.lease = l
-			k.ID = pipe.WriteID{Client: l.client, Seq: l.next, Ack: l.low}
+			k.clientID = l
+			k.ID = pipe.WriteID{Client: l.id, Seq: l.next, Ack: l.low}
 			l.next++
-			d.mu.Unlock()
+			a.mu.Unlock()
 			return nil
 		}
 		var err error
 		switch {
 		case l != nil:
-			room := l.room.Next()
-			d.mu.Unlock()
-			err = d.waitRoom(ctx, k, l, room)
-		case d.registering != nil:
-			making := d.registering
-			d.mu.Unlock()
+			room := l.seqFreed.Next()
+			a.mu.Unlock()
+			err = a.waitForSeq(ctx, k, l, room)
+		case a.registering != nil:
+			making := a.registering
+			a.mu.Unlock()
 			err = await(ctx, making, k.Deadline)
 		default:
-			d.registering = make(chan struct{})
-			d.mu.Unlock()
-			err = d.renew(ctx, k.Deadline)
+			a.registering = make(chan struct{})
+			a.mu.Unlock()
+			err = a.registerNext(ctx, k.Deadline)
 		}
 		if err != nil {
 			return err
@@ -80,10 +80,10 @@ func (d *ids) acquire(ctx context.Context, k *call) error {
 	}
 }
 
-// waitRoom waits until l has a free number. After windowWait, it makes further
+// waitForSeq waits until l has a free number. After windowWait, it makes further
 // writes use a new client id, so that a single hanging write can't block all
 // others.
-func (d *ids) waitRoom(ctx context.Context, k *call, l *lease, room <-chan struct{}) error {
+func (a *idAllocator) waitForSeq(ctx context.Context, k *call, l *registeredID, room <-chan struct{}) error {
 	soon := time.Now().Add(windowWait)
 	if k.Deadline.Before(soon) {
 		soon = k.Deadline
@@ -92,39 +92,39 @@ func (d *ids) waitRoom(ctx context.Context, k *call, l *lease, room <-chan struc
 	if err == nil || ctx.Err() != nil || !time.Now().Before(k.Deadline) {
 		return err
 	}
-	d.expire(l)
+	a.expire(l)
 	return nil
 }
 
-// renew registers a client id. The caller has set d.registering.
-func (d *ids) renew(ctx context.Context, deadline time.Time) error {
-	res, begun, err := d.register(ctx, deadline)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	close(d.registering)
-	d.registering = nil
+// registerNext registers a client id. The caller has set a.registering.
+func (a *idAllocator) registerNext(ctx context.Context, deadline time.Time) error {
+	res, begun, err := a.register(ctx, deadline)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	close(a.registering)
+	a.registering = nil
 	if err != nil {
 		return err
 	}
 	window := uint64(res.GetWindow())
-	d.cur = &lease{
-		client: res.GetClient(), timeline: begun, window: window, next: 1, low: 1,
+	a.current = &registeredID{
+		id: res.GetClient(), timeline: begun, window: window, next: 1, low: 1,
 	}
 	return nil
 }
 
 // release marks k's number as done: the write has a result or will not be sent
 // again. The store may reject the number from now on.
-func (d *ids) release(k *call) {
-	l := k.lease
+func (a *idAllocator) release(k *call) {
+	l := k.clientID
 	if l == nil {
 		return
 	}
 	seq := k.ID.Seq
-	k.lease = nil
+	k.clientID = nil
 	k.ID = pipe.WriteID{}
-	d.mu.Lock()
-	defer d.mu.Unlock()
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	if seq != l.low {
 		if l.done == nil {
 			l.done = make([]bool, l.window)
@@ -139,24 +139,24 @@ func (d *ids) release(k *call) {
 		l.low++
 	}
 	if full {
-		l.room.Notify()
+		l.seqFreed.Notify()
 	}
 }
 
 // expire makes further writes use a new client id instead of l.
-func (d *ids) expire(l *lease) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.cur == l {
-		d.cur = nil
+func (a *idAllocator) expire(l *registeredID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.current == l {
+		a.current = nil
 	}
 }
 
 // forget drops the current client id after the timeline changed.
-func (d *ids) forget() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.cur = nil
+func (a *idAllocator) forget() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.current = nil
 }
 
 // await waits for ch until deadline. It returns the context's error if ctx is done

@@ -13,14 +13,14 @@ import (
 )
 
 // newIDs returns ids with a window of n, and a counter of registrations.
-func newIDs(n uint32) (*ids, *atomic.Int64) {
+func newIDs(n uint32) (*idAllocator, *atomic.Int64) {
 	var made atomic.Int64
-	return &ids{register: func(context.Context, time.Time) (*doozerpb.RegisterResponse, pipe.Timeline, error) {
+	return &idAllocator{register: func(context.Context, time.Time) (*doozerpb.RegisterResponse, pipe.Timeline, error) {
 		return &doozerpb.RegisterResponse{Client: uint64(made.Add(1)), Window: n}, 1, nil
 	}}, &made
 }
 
-func acquire(t *testing.T, d *ids) *call {
+func acquire(t *testing.T, d *idAllocator) *call {
 	t.Helper()
 	k := &call{Verb: pipe.VerbSet, Deadline: time.Now().Add(time.Minute)}
 	if err := d.acquire(t.Context(), k); err != nil {
@@ -43,7 +43,7 @@ func TestAckIsTheLowestOutstanding(t *testing.T) {
 	if k := acquire(t, d); k.ID.Ack != 3 || k.ID.Seq != 5 {
 		t.Errorf("seq %d ack %d, want 5 and 3", k.ID.Seq, k.ID.Ack)
 	}
-	if a.lease != nil {
+	if a.clientID != nil {
 		t.Error("a released call keeps its lease")
 	}
 }
@@ -79,8 +79,8 @@ func TestFullWindowTakesAnotherID(t *testing.T) {
 		acquire(t, d)
 		start := time.Now()
 		k := acquire(t, d)
-		if k.lease == a.lease || made.Load() != 2 || time.Since(start) != windowWait {
-			t.Errorf("after %v: client %d, seq %d", time.Since(start), k.lease.client, k.ID.Seq)
+		if k.clientID == a.clientID || made.Load() != 2 || time.Since(start) != windowWait {
+			t.Errorf("after %v: client %d, seq %d", time.Since(start), k.clientID.id, k.ID.Seq)
 		}
 		// A write that already has the old id can still complete.
 		d.release(a)
@@ -97,7 +97,7 @@ func TestFullWindowWaitsForRoom(t *testing.T) {
 			d.release(a)
 		}()
 		if k := acquire(t, d); k.ID.Seq != 3 || made.Load() != 1 {
-			t.Errorf("client %d, seq %d", k.lease.client, k.ID.Seq)
+			t.Errorf("client %d, seq %d", k.clientID.id, k.ID.Seq)
 		}
 	})
 }
@@ -106,7 +106,7 @@ func TestRegisterOnceForAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		var made atomic.Int64
-		d := &ids{register: func(context.Context, time.Time) (*doozerpb.RegisterResponse, pipe.Timeline, error) {
+		d := &idAllocator{register: func(context.Context, time.Time) (*doozerpb.RegisterResponse, pipe.Timeline, error) {
 			<-release
 			if made.Add(1) == 1 {
 				return nil, 0, errors.New("no luck")

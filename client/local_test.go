@@ -150,11 +150,11 @@ func TestTargetFirstStreams(t *testing.T) {
 		mustSet(t, cl, "/x", "1")
 		poll.Until(t, "calls go to the leader", func() bool { return cl.router.Choose(false).Status().ID == 1 })
 		target := c.nodes[2].addr()
-		conn, err := cl.router.Stream(nil)
+		conn, err := cl.router.StreamConn(nil)
 		if err != nil || conn.Node.Addr != target {
 			t.Fatalf("a watch goes to %+v, %v", conn, err)
 		}
-		if other, err := cl.router.Stream(conn.Node); err != nil || other == conn {
+		if other, err := cl.router.StreamConn(conn.Node); err != nil || other == conn {
 			t.Errorf("a watch continues at %s, which it should avoid, %v", target, err)
 		}
 	})

@@ -59,14 +59,14 @@ var errSlowConsumer = errors.New("the consumer was too slow")
 func (c *Client) readLog(ctx context.Context, p *logPosition, yield func(Event, error) bool) error {
 	var avoid *route.Node
 	for tries := 1; ; tries++ {
-		if c.life.Err() != nil {
+		if c.lifetime.Err() != nil {
 			return ErrClosed
 		}
 		if err := c.router.AwaitCluster(ctx); err != nil {
 			return err
 		}
 		key := c.cfg.keys.Generation()
-		conn, err := c.router.Stream(avoid)
+		conn, err := c.router.StreamConn(avoid)
 		if err != nil {
 			return err
 		}
@@ -74,7 +74,7 @@ func (c *Client) readLog(ctx context.Context, p *logPosition, yield func(Event, 
 		switch {
 		case err == nil:
 			return nil
-		case c.life.Err() != nil:
+		case c.lifetime.Err() != nil:
 			return ErrClosed
 		case err == errSlowConsumer:
 			return sleep.Err(ctx)
@@ -91,7 +91,7 @@ func (c *Client) readLog(ctx context.Context, p *logPosition, yield func(Event, 
 		avoid = conn.Node
 		if cause := c.sleep(ctx, callPause(tries), nil); cause != nil && cause != ErrClosed {
 			reason := watchError(e, err)
-			return &route.Causes{Text: route.StreamText(reason), Is: []error{reason, unserved(cause)}}
+			return &route.MultiError{Text: route.StreamText(reason), Errs: []error{reason, asNodeTimeout(cause)}}
 		}
 	}
 }
@@ -101,7 +101,7 @@ func (c *Client) readLog(ctx context.Context, p *logPosition, yield func(Event, 
 func (c *Client) readStream(ctx context.Context, rpc doozerpb.DoozerClient, p *logPosition, yield func(Event, error) bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(c.life, cancel)()
+	defer context.AfterFunc(c.lifetime, cancel)()
 	stream, err := rpc.Log(ctx, p.req)
 	if err != nil {
 		return err

@@ -78,7 +78,7 @@ func TestOptionsOnTheWire(t *testing.T) {
 				t.Errorf("%s: %v", test.name, last)
 			}
 		}
-		v := newView(WatchConfig{})
+		v := newEventMerger(WatchConfig{})
 		cfg := WatchConfigOf(Local(), NoResync(), From(9), Progress(func(int64) {}))
 		req := v.request("/**", cfg)
 		if !req.GetLocal() || !req.GetNoResync() || cfg.From != 9 || cfg.Progress == nil {

@@ -67,11 +67,11 @@ func (c *Client) gaps(ctx context.Context, req *doozerpb.ListRequest, cfg ReadCo
 	req.GapsOnly = true
 	cfg.Limit = 0
 	cfg.Partial = func(gap Gap) { list = append(list, gap) }
-	err = c.pages(ctx, req, req.Glob, &cfg, func(*entry, int) bool { return false })
+	err = c.pages(ctx, req, req.Glob, &cfg, func(*decodedFile, int) bool { return false })
 	return list, err
 }
 
-func (p *page) decodeGap(b []byte) error {
+func (p *encodedPage) decodeGap(b []byte) error {
 	var gap doozerpb.Gap
 	err := proto.Unmarshal(b, &gap)
 	p.gaps = append(p.gaps, Gap{Path: gap.GetPath(), Dir: gap.GetIsDir(), Oldest: gap.GetOldest(), Since: timeOf(gap.GetOldestTime())})

@@ -16,12 +16,12 @@ import (
 )
 
 func TestDecideReply(t *testing.T) {
-	stop := verdict{}
-	pause := verdict{retry: true, pause: true}
-	quit := verdict{retry: true, pause: true, unusable: true}
-	type row struct{ read, write, unknown verdict } // unknown: a write whose earlier attempt may have been applied
-	same := func(v verdict) row { return row{v, v, v} }
-	doubt := verdict{retry: true, pause: true, unknown: true}
+	stop := retryVerdict{}
+	pause := retryVerdict{retry: true, pause: true}
+	quit := retryVerdict{retry: true, pause: true, nodeIsUnusable: true}
+	type row struct{ read, write, unknown retryVerdict } // unknown: a write whose earlier attempt may have been applied
+	same := func(v retryVerdict) row { return row{v, v, v} }
+	doubt := retryVerdict{retry: true, pause: true, mayBeApplied: true}
 	table := map[doozerpb.Code]row{
 		doozerpb.Code_OK:              same(stop),
 		doozerpb.Code_REV_MISMATCH:    same(stop),
@@ -36,13 +36,13 @@ func TestDecideReply(t *testing.T) {
 		doozerpb.Code_READ_ONLY:       same(stop),
 		doozerpb.Code_DEADLINE:        same(stop),
 		doozerpb.Code_DENIED:          same(stop),
-		doozerpb.Code_OVERLOADED:      same(verdict{retry: true, pause: true, minPause: 30 * time.Millisecond}),
-		doozerpb.Code_NO_QUORUM:       same(verdict{retry: true, pause: true, lacksMajority: true}),
+		doozerpb.Code_OVERLOADED:      same(retryVerdict{retry: true, pause: true, minPause: 30 * time.Millisecond}),
+		doozerpb.Code_NO_QUORUM:       same(retryVerdict{retry: true, pause: true, nodeLacksMajority: true}),
 		doozerpb.Code_STOPPING:        same(quit),
 		doozerpb.Code_QUARANTINED:     same(quit),
 		doozerpb.Code_UNKNOWN_OUTCOME: {pause, doubt, doubt},
-		doozerpb.Code_CLIENT_EXPIRED:  {stop, verdict{retry: true, newID: true}, stop},
-		doozerpb.Code_INTERNAL:        {stop, verdict{unknown: true}, verdict{unknown: true}},
+		doozerpb.Code_CLIENT_EXPIRED:  {stop, retryVerdict{retry: true, newID: true}, stop},
+		doozerpb.Code_INTERNAL:        {stop, retryVerdict{mayBeApplied: true}, retryVerdict{mayBeApplied: true}},
 	}
 	for n, name := range doozerpb.Code_name {
 		want, ok := table[doozerpb.Code(n)]
@@ -74,7 +74,7 @@ func TestDefiniteRefusalsSettleAWrite(t *testing.T) {
 		case doozerpb.Code_REV_MISMATCH, doozerpb.Code_NOENT, doozerpb.Code_ISDIR, doozerpb.Code_NOTDIR:
 			open = false // the store remembers these results
 		}
-		if got := outcomeStaysOpen(errorOf(e)); got != open {
+		if got := outcomeStaysUnknown(errorOf(e)); got != open {
 			t.Errorf("%s leaves the outcome open: %v, want %v", name, got, open)
 		}
 	}
@@ -119,15 +119,15 @@ func TestDecideBroken(t *testing.T) {
 		cause    error
 		write    bool
 		attempts int
-		want     verdict
+		want     retryVerdict
 	}{
-		{pipe.Broken, gone, true, 1, verdict{retry: true, unknown: true}},
-		{pipe.Unsent, gone, true, 1, verdict{retry: true}},
-		{pipe.Broken, gone, false, 1, verdict{retry: true}},
-		{pipe.Broken, gone, false, 2, verdict{retry: true, pause: true}},
-		{pipe.Broken, status.Error(codes.PermissionDenied, ""), true, 1, verdict{unknown: true}},
-		{pipe.Unsent, status.Error(codes.Unauthenticated, ""), true, 1, verdict{}},
-		{pipe.Broken, pipe.ErrSilent, true, 1, verdict{retry: true, unknown: true}},
+		{pipe.Broken, gone, true, 1, retryVerdict{retry: true, mayBeApplied: true}},
+		{pipe.Unsent, gone, true, 1, retryVerdict{retry: true}},
+		{pipe.Broken, gone, false, 1, retryVerdict{retry: true}},
+		{pipe.Broken, gone, false, 2, retryVerdict{retry: true, pause: true}},
+		{pipe.Broken, status.Error(codes.PermissionDenied, ""), true, 1, retryVerdict{mayBeApplied: true}},
+		{pipe.Unsent, status.Error(codes.Unauthenticated, ""), true, 1, retryVerdict{}},
+		{pipe.Broken, pipe.ErrSilent, true, 1, retryVerdict{retry: true, mayBeApplied: true}},
 	} {
 		if got := decideBroken(test.how, test.cause, test.write, test.attempts); got != test.want {
 			t.Errorf("%+v: got %+v", test, got)
@@ -136,15 +136,15 @@ func TestDecideBroken(t *testing.T) {
 }
 
 func TestDecideWatch(t *testing.T) {
-	again := verdict{retry: true}
+	again := retryVerdict{retry: true}
 	for _, test := range []struct {
 		code     doozerpb.Code
 		err      error
 		noResync bool
-		want     verdict
+		want     retryVerdict
 	}{
-		{code: doozerpb.Code_TOO_LATE, want: verdict{retry: true, resync: viewDelta}},
-		{code: doozerpb.Code_TOO_LATE, noResync: true, want: verdict{resync: viewDelta}},
+		{code: doozerpb.Code_TOO_LATE, want: retryVerdict{retry: true, resync: snapshotDelta}},
+		{code: doozerpb.Code_TOO_LATE, noResync: true, want: retryVerdict{resync: snapshotDelta}},
 		{code: doozerpb.Code_NO_QUORUM, want: again},
 		{code: doozerpb.Code_STOPPING, want: again},
 		{code: doozerpb.Code_INTERNAL, want: again},
@@ -153,9 +153,9 @@ func TestDecideWatch(t *testing.T) {
 		{err: pipe.ErrSilent, want: again},
 		{err: status.Error(codes.Unavailable, ""), want: again},
 		{err: status.Error(codes.Unimplemented, "")},
-		{err: status.Error(codes.Unimplemented, "unknown service doozer.v1.Doozer"), want: verdict{retry: true}},
-		{err: &timelineError{}, want: verdict{retry: true, resync: viewAll}},
-		{err: &timelineError{}, noResync: true, want: verdict{resync: viewAll}},
+		{err: status.Error(codes.Unimplemented, "unknown service doozer.v1.Doozer"), want: retryVerdict{retry: true}},
+		{err: &timelineError{}, want: retryVerdict{retry: true, resync: snapshotAll}},
+		{err: &timelineError{}, noResync: true, want: retryVerdict{resync: snapshotAll}},
 		{err: &TooLateError{}},
 		{err: ErrWrongCluster, want: again},
 		{err: ErrInternal},
@@ -195,7 +195,7 @@ func TestRetryable(t *testing.T) {
 func TestUnavailable(t *testing.T) {
 	for err, want := range map[error]bool{
 		ErrUnreachable: true, ErrNoQuorum: true, ErrOverloaded: true, ErrStopping: true, ErrQuarantined: true, ErrUnknownOutcome: true,
-		ErrClientExpired: true, unserved(context.DeadlineExceeded): true, unserved(context.Canceled): false,
+		ErrClientExpired: true, asNodeTimeout(context.DeadlineExceeded): true, asNodeTimeout(context.Canceled): false,
 		ErrDenied: false, ErrTooLate: false, ErrClosed: false, ErrWrongCluster: false, context.DeadlineExceeded: false,
 	} {
 		if got := Unavailable(&OpError{Op: "set", Err: err}); got != want {

@@ -36,7 +36,7 @@ func (c *Client) Status(ctx context.Context) ([]NodeStatus, error) {
 
 // statusByAddr is like Status, but lists a node once for each of its known addresses.
 func (c *Client) statusByAddr(ctx context.Context) ([]NodeStatus, error) {
-	if c.life.Err() != nil {
+	if c.lifetime.Err() != nil {
 		return nil, &OpError{Op: "status", Err: ErrClosed}
 	}
 	c.refreshMembers(ctx)
@@ -48,7 +48,7 @@ func (c *Client) statusByAddr(ctx context.Context) ([]NodeStatus, error) {
 		list = c.statusOfAll(ctx, &doozerpb.StatusRequest{AskLeader: true}, list)
 	}
 	err := ctx.Err()
-	if c.life.Err() != nil {
+	if c.lifetime.Err() != nil {
 		err = ErrClosed
 	}
 	if err != nil {
@@ -91,7 +91,7 @@ func (c *Client) withoutDuplicates(list []NodeStatus) []NodeStatus {
 // refreshMembers updates the table of nodes, which is often out of date when Status
 // is used. It ignores errors, and does not wait if all nodes have just failed.
 func (c *Client) refreshMembers(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.status)
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.statusTimeout)
 	defer cancel()
 	if c.waitOpen(ctx) != nil {
 		return
@@ -167,28 +167,28 @@ func (c *Client) statusOf(ctx context.Context, t route.Address, req *doozerpb.St
 func (c *Client) requestStatus(ctx context.Context, addr string, req *doozerpb.StatusRequest) (*doozerpb.StatusResponse, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(c.life, func() { cancel(nil) })()
-	late := time.AfterFunc(c.cfg.status, func() { cancel(context.DeadlineExceeded) })
+	defer context.AfterFunc(c.lifetime, func() { cancel(nil) })()
+	late := time.AfterFunc(c.cfg.statusTimeout, func() { cancel(context.DeadlineExceeded) })
 	defer late.Stop()
-	restart := sync.OnceFunc(func() { late.Reset(c.cfg.status) })
-	res, err := c.router.Nodes.Status(ctx, addr, req, grpc.WithStatsHandler(onConnect(restart)))
+	restart := sync.OnceFunc(func() { late.Reset(c.cfg.statusTimeout) })
+	res, err := c.router.Nodes.Status(ctx, addr, req, grpc.WithStatsHandler(connectHook(restart)))
 	if err != nil && ctx.Err() != nil {
 		return nil, status.FromContextError(context.Cause(ctx)).Err()
 	}
 	return res, err
 }
 
-// onConnect is a stats.Handler that is called after the handshakes of TCP and TLS.
-type onConnect func()
+// connectHook is a stats.Handler that is called after the handshakes of TCP and TLS.
+type connectHook func()
 
-func (f onConnect) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context {
+func (f connectHook) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context {
 	f()
 	return ctx
 }
 
-func (onConnect) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
-func (onConnect) HandleConn(context.Context, stats.ConnStats)                     {}
-func (onConnect) HandleRPC(context.Context, stats.RPCStats)                       {}
+func (connectHook) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
+func (connectHook) HandleConn(context.Context, stats.ConnStats)                     {}
+func (connectHook) HandleRPC(context.Context, stats.RPCStats)                       {}
 
 // fill sets the fields from a response.
 func (s *NodeStatus) fill(res *doozerpb.StatusResponse) {

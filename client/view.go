@@ -9,23 +9,23 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// view combines the messages of successive Watch streams into one sequence of
+// eventMerger combines the messages of successive Watch streams into one sequence of
 // events. It does no I/O.
 //
 // Invariant: if pos >= 0, every change with rev <= pos has been queued, and no
 // later one. So nothing is lost when a stream breaks: the next stream starts at
 // pos+1.
-type view struct {
+type eventMerger struct {
 	pos int64
 	// queue[head:] has not been delivered to the consumer yet.
-	queue    []step
+	queue    []queuedItem
 	head     int
 	timeline pipe.Timeline
 	begun    bool // a message was processed
 	// known contains the files that the consumer will have after the queue is
 	// consumed. It is nil unless the watch has the option Snapshot.
-	known map[string]knownFile
-	round uint32
+	known          map[string]knownFile
+	snapshotNumber uint32
 	// noResync makes a resync an error. resynced is called for each resync unless
 	// it is nil.
 	noResync bool
@@ -37,87 +37,87 @@ type view struct {
 	// mode determines how SNAPSHOT messages are processed. changed collects their
 	// files for a resync. held is the last file of a first snapshot, until it is
 	// known whether another file follows.
-	mode    viewMode
-	changed []Event
-	held    *Event
+	mode        snapshotMode
+	changed     []Event
+	pendingFile *Event
 }
 
-// step is one of the following.
-type step struct {
+// queuedItem is one of the following.
+type queuedItem struct {
 	// list has changes as received. It may be shared with other watches.
 	list []*doozerpb.Event
 	// event was created from a snapshot.
 	event *Event
 	// mark is a progress mark. ends reports whether it completes a snapshot.
-	mark int64
-	ends bool
+	mark         int64
+	endsSnapshot bool
 }
 
-// queueKept is the maximum capacity that an empty queue keeps, in steps.
-const queueKept = 8
+// maxIdleQueue is the maximum capacity that an empty queue keeps, in steps.
+const maxIdleQueue = 8
 
 type knownFile struct {
 	rev int64
-	// round is the last snapshot that contained the file.
-	round uint32
+	// snapshotNumber is the last snapshot that contained the file.
+	snapshotNumber uint32
 }
 
-type viewMode uint8
+type snapshotMode uint8
 
 const (
-	// viewChanges: no snapshot is expected.
-	viewChanges viewMode = iota
-	// viewFirst: deliver the whole snapshot, because the consumer has no files yet.
-	viewFirst
-	// viewDelta: deliver only the difference from what the consumer has.
-	viewDelta
-	// viewAll: like viewDelta, but without comparing revs. After a restore, the
+	// noSnapshot: no snapshot is expected.
+	noSnapshot snapshotMode = iota
+	// snapshotFirst: deliver the whole snapshot, because the consumer has no files yet.
+	snapshotFirst
+	// snapshotDelta: deliver only the difference from what the consumer has.
+	snapshotDelta
+	// snapshotAll: like snapshotDelta, but without comparing revs. After a restore, the
 	// same rev may be a different change.
-	viewAll
+	snapshotAll
 )
 
 // unknownPos is the value of pos before it is known.
 const unknownPos = -1
 
-// newView returns the view of a new watch. Its pos comes from cfg.From. If From is
+// newEventMerger returns the view of a new watch. Its pos comes from cfg.From. If From is
 // not set, pos comes from the node's first progress mark or from the snapshot.
-func newView(cfg WatchConfig) view {
-	v := view{pos: unknownPos, noResync: cfg.NoResync, resynced: cfg.Resynced}
+func newEventMerger(cfg WatchConfig) eventMerger {
+	v := eventMerger{pos: unknownPos, noResync: cfg.NoResync, resynced: cfg.Resynced}
 	if cfg.From > 0 {
 		v.pos = cfg.From - 1
 	}
 	if cfg.Snapshot {
 		v.known = make(map[string]knownFile)
-		v.mode = viewFirst
+		v.mode = snapshotFirst
 	}
 	return v
 }
 
 // started reports whether the watch has started.
-func (v *view) started() bool { return v.begun && (v.pos != unknownPos || v.mode != viewChanges) }
+func (m *eventMerger) started() bool { return m.begun && (m.pos != unknownPos || m.mode != noSnapshot) }
 
 // request returns the request for the next stream.
-func (v *view) request(glob string, cfg WatchConfig) *doozerpb.WatchRequest {
+func (m *eventMerger) request(glob string, cfg WatchConfig) *doozerpb.WatchRequest {
 	req := &doozerpb.WatchRequest{
 		Glob: glob, Local: cfg.Local, NoResync: cfg.NoResync,
 		ProgressMs: uint32(watchProgress.Milliseconds()),
 	}
 	switch {
-	case v.mode != viewChanges:
+	case m.mode != noSnapshot:
 		req.Snapshot = true
-	case v.pos != unknownPos:
-		req.From = v.pos + 1
+	case m.pos != unknownPos:
+		req.From = m.pos + 1
 	}
 	return req
 }
 
 // empty reports whether the queue is empty.
-func (v *view) empty() bool { return v.head == len(v.queue) }
+func (m *eventMerger) empty() bool { return m.head == len(m.queue) }
 
 // pop removes an event or a mark from the queue, which must not be empty.
-func (v *view) pop() (ev Event, mark int64, isMark bool) {
-	s := &v.queue[v.head]
-	v.inSnapshot = s.event != nil || s.ends
+func (m *eventMerger) pop() (ev Event, mark int64, isMark bool) {
+	s := &m.queue[m.head]
+	m.inSnapshot = s.event != nil || s.endsSnapshot
 	switch {
 	case s.list != nil:
 		e := s.list[0]
@@ -132,48 +132,48 @@ func (v *view) pop() (ev Event, mark int64, isMark bool) {
 	default:
 		mark, isMark = s.mark, true
 	}
-	*s = step{}
-	v.head++
-	if v.empty() {
-		v.head = 0
-		if cap(v.queue) > queueKept {
-			v.queue = nil
+	*s = queuedItem{}
+	m.head++
+	if m.empty() {
+		m.head = 0
+		if cap(m.queue) > maxIdleQueue {
+			m.queue = nil
 		}
-		v.queue = v.queue[:0]
+		m.queue = m.queue[:0]
 	}
 	return ev, mark, isMark
 }
 
 // push and pushMark add to the end of the queue. A mark must come after all events
 // that it covers.
-func (v *view) push(ev Event) { v.queue = append(v.queue, step{event: &ev}) }
+func (m *eventMerger) push(ev Event) { m.queue = append(m.queue, queuedItem{event: &ev}) }
 
-func (v *view) pushMark(rev int64) { v.queue = append(v.queue, step{mark: rev}) }
+func (m *eventMerger) pushMark(rev int64) { m.queue = append(m.queue, queuedItem{mark: rev}) }
 
 // handle processes one message. first reports whether it is the first of its
 // stream.
-func (v *view) handle(res *doozerpb.WatchResponse, first bool) error {
+func (m *eventMerger) handle(res *doozerpb.WatchResponse, first bool) error {
 	now := pipe.TimelineOf(res.GetHeader())
-	if now.Compare(v.timeline) != 0 {
-		v.timeline = now
+	if now.Compare(m.timeline) != 0 {
+		m.timeline = now
 		return &timelineError{rev: res.GetHeader().GetRev()}
 	}
-	v.timeline = max(v.timeline, now)
-	v.begun = true
+	m.timeline = max(m.timeline, now)
+	m.begun = true
 	switch res.GetKind() {
 	case doozerpb.WatchResponse_EVENTS:
-		return v.addEvents(res)
+		return m.addEvents(res)
 	case doozerpb.WatchResponse_SNAPSHOT:
-		return v.addSnapshot(res)
+		return m.addSnapshot(res)
 	case doozerpb.WatchResponse_SNAPSHOT_END:
-		return v.finishSnapshot(res.GetRev())
+		return m.finishSnapshot(res.GetRev())
 	case doozerpb.WatchResponse_PROGRESS:
-		v.addProgress(res.GetRev(), first)
+		m.addProgress(res.GetRev(), first)
 	case doozerpb.WatchResponse_RESYNC:
-		if v.noResync {
+		if m.noResync {
 			return &TooLateError{Oldest: res.GetRev()}
 		}
-		v.resync(viewDelta)
+		m.resync(snapshotDelta)
 	default:
 		return fmt.Errorf("%w: unknown kind of watch message: %v", ErrInternal, res.GetKind())
 	}
@@ -182,145 +182,145 @@ func (v *view) handle(res *doozerpb.WatchResponse, first bool) error {
 
 // addEvents queues changes. All changes of a rev are in the same message, so pos
 // can advance to the rev of the last change.
-func (v *view) addEvents(res *doozerpb.WatchResponse) error {
-	if v.mode != viewChanges {
+func (m *eventMerger) addEvents(res *doozerpb.WatchResponse) error {
+	if m.mode != noSnapshot {
 		return fmt.Errorf("%w: changes before the end of the snapshot", ErrInternal)
 	}
 	list := res.GetEvents()
-	for len(list) > 0 && list[0].GetRev() <= v.pos {
+	for len(list) > 0 && list[0].GetRev() <= m.pos {
 		list = list[1:] // the node started earlier than requested
 	}
 	if len(list) == 0 {
 		return nil
 	}
-	if v.known != nil {
+	if m.known != nil {
 		for _, e := range list {
-			v.updateKnown(e.GetPath(), e.GetRev(), e.GetKind() == doozerpb.Event_DEL)
+			m.updateKnown(e.GetPath(), e.GetRev(), e.GetKind() == doozerpb.Event_DEL)
 		}
 	}
-	v.queue = append(v.queue, step{list: list})
-	v.pos = list[len(list)-1].GetRev()
+	m.queue = append(m.queue, queuedItem{list: list})
+	m.pos = list[len(list)-1].GetRev()
 	return nil
 }
 
 // updateKnown records a change in known.
-func (v *view) updateKnown(path string, rev int64, del bool) {
+func (m *eventMerger) updateKnown(path string, rev int64, del bool) {
 	switch {
-	case v.known == nil:
+	case m.known == nil:
 	case del:
-		delete(v.known, path)
+		delete(m.known, path)
 	default:
-		v.known[path] = knownFile{rev: rev, round: v.round}
+		m.known[path] = knownFile{rev: rev, snapshotNumber: m.snapshotNumber}
 	}
 }
 
 // addProgress processes a progress mark. The first mark of a stream only reports
 // where the stream starts. That is new information only if the request did not
 // specify a rev.
-func (v *view) addProgress(rev int64, first bool) {
+func (m *eventMerger) addProgress(rev int64, first bool) {
 	switch {
-	case v.mode != viewChanges:
+	case m.mode != noSnapshot:
 		return
-	case v.pos == unknownPos:
-		v.pos = rev
-	case first && rev > v.pos:
+	case m.pos == unknownPos:
+		m.pos = rev
+	case first && rev > m.pos:
 		return
 	}
-	v.pos = max(v.pos, rev)
-	v.pushMark(rev)
+	m.pos = max(m.pos, rev)
+	m.pushMark(rev)
 }
 
 // resync prepares for a snapshot that will be delivered according to mode.
-func (v *view) resync(mode viewMode) {
-	v.mode = max(v.mode, mode)
-	if v.mode == viewFirst {
-		v.mode = viewDelta
+func (m *eventMerger) resync(mode snapshotMode) {
+	m.mode = max(m.mode, mode)
+	if m.mode == snapshotFirst {
+		m.mode = snapshotDelta
 	}
-	v.changed, v.held = nil, nil
-	v.round++
+	m.changed, m.pendingFile = nil, nil
+	m.snapshotNumber++
 }
 
 // abort prepares for another stream. An incomplete snapshot starts over, and is
 // then compared with the part that was already delivered. If mode is not
-// viewChanges, the next stream starts with a snapshot that is delivered in that
+// noSnapshot, the next stream starts with a snapshot that is delivered in that
 // mode.
-func (v *view) abort(mode viewMode) {
+func (m *eventMerger) abort(mode snapshotMode) {
 	switch {
-	case mode != viewChanges:
-		v.resync(mode)
-	case v.mode == viewFirst:
-		if len(v.known) > 0 {
-			v.resync(viewDelta)
+	case mode != noSnapshot:
+		m.resync(mode)
+	case m.mode == snapshotFirst:
+		if len(m.known) > 0 {
+			m.resync(snapshotDelta)
 		}
-		v.held = nil
-	case v.mode != viewChanges:
-		v.resync(v.mode)
+		m.pendingFile = nil
+	case m.mode != noSnapshot:
+		m.resync(m.mode)
 	}
 }
 
 // addSnapshot processes files of a snapshot.
-func (v *view) addSnapshot(res *doozerpb.WatchResponse) error {
-	if v.mode == viewChanges {
+func (m *eventMerger) addSnapshot(res *doozerpb.WatchResponse) error {
+	if m.mode == noSnapshot {
 		return fmt.Errorf("%w: unexpected snapshot", ErrInternal)
 	}
 	for _, e := range res.GetEvents() {
 		ev := eventOf(e)
-		if v.mode == viewFirst {
-			v.hold(&ev)
+		if m.mode == snapshotFirst {
+			m.deferFile(&ev)
 			continue
 		}
-		differs := v.mode == viewAll || ev.Rev > v.pos
-		if v.known != nil {
-			have, ok := v.known[ev.Path]
-			differs = v.mode == viewAll || !ok || have.rev != ev.Rev
-			have.round = v.round
+		differs := m.mode == snapshotAll || ev.Rev > m.pos
+		if m.known != nil {
+			have, ok := m.known[ev.Path]
+			differs = m.mode == snapshotAll || !ok || have.rev != ev.Rev
+			have.snapshotNumber = m.snapshotNumber
 			if ok {
-				v.known[ev.Path] = have
+				m.known[ev.Path] = have
 			}
 		}
 		if differs {
-			v.changed = append(v.changed, ev)
+			m.changed = append(m.changed, ev)
 		}
 	}
 	return nil
 }
 
-// hold queues the event that is currently held, and then holds ev, which may be
+// deferFile queues the event that is currently held, and then holds ev, which may be
 // nil. The delay is needed because More depends on whether another event follows.
-func (v *view) hold(ev *Event) {
-	if v.held != nil {
-		v.held.More = ev != nil
-		v.updateKnown(v.held.Path, v.held.Rev, false)
-		v.push(*v.held)
+func (m *eventMerger) deferFile(ev *Event) {
+	if m.pendingFile != nil {
+		m.pendingFile.More = ev != nil
+		m.updateKnown(m.pendingFile.Path, m.pendingFile.Rev, false)
+		m.push(*m.pendingFile)
 	}
-	v.held = ev
+	m.pendingFile = ev
 }
 
 // finishSnapshot completes a snapshot at rev.
-func (v *view) finishSnapshot(rev int64) error {
-	switch v.mode {
-	case viewChanges:
+func (m *eventMerger) finishSnapshot(rev int64) error {
+	switch m.mode {
+	case noSnapshot:
 		return fmt.Errorf("%w: unexpected end of a snapshot", ErrInternal)
-	case viewFirst:
-		v.hold(nil)
+	case snapshotFirst:
+		m.deferFile(nil)
 	default:
-		if v.resynced != nil && v.pos != unknownPos {
-			v.resynced(v.pos, rev)
+		if m.resynced != nil && m.pos != unknownPos {
+			m.resynced(m.pos, rev)
 		}
-		v.deliverDelta(rev)
+		m.deliverDelta(rev)
 	}
-	v.mode, v.pos = viewChanges, rev
-	v.queue = append(v.queue, step{mark: rev, ends: true})
+	m.mode, m.pos = noSnapshot, rev
+	m.queue = append(m.queue, queuedItem{mark: rev, endsSnapshot: true})
 	return nil
 }
 
 // deliverDelta queues the difference between the consumer's files and the snapshot
 // at rev, sorted by rev.
-func (v *view) deliverDelta(rev int64) {
-	list := v.changed
-	v.changed = nil
-	for path, have := range v.known {
-		if have.round != v.round {
+func (m *eventMerger) deliverDelta(rev int64) {
+	list := m.changed
+	m.changed = nil
+	for path, have := range m.known {
+		if have.snapshotNumber != m.snapshotNumber {
 			list = append(list, Event{Path: path, Rev: rev, Del: true})
 		}
 	}
@@ -329,7 +329,7 @@ func (v *view) deliverDelta(rev int64) {
 	})
 	for i, ev := range list {
 		ev.More = i+1 < len(list)
-		v.updateKnown(ev.Path, ev.Rev, ev.Del)
-		v.push(ev)
+		m.updateKnown(ev.Path, ev.Rev, ev.Del)
+		m.push(ev)
 	}
 }

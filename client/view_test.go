@@ -39,7 +39,7 @@ func scripted(t *testing.T, line string) *doozerpb.WatchResponse {
 
 // drain empties the queue and returns it as text: "+/a@6" is a set, "-/b@6" a
 // delete, and "=6" a mark. A trailing "…" means that the step continues.
-func drain(v *view) string {
+func drain(v *eventMerger) string {
 	var out []string
 	for !v.empty() {
 		ev, mark, isMark := v.pop()
@@ -59,7 +59,7 @@ func drain(v *view) string {
 	return strings.Join(out, " ")
 }
 
-func requestText(v *view, cfg WatchConfig) string {
+func requestText(v *eventMerger, cfg WatchConfig) string {
 	req := v.request("/**", cfg)
 	if req.GetSnapshot() {
 		return "snapshot"
@@ -194,7 +194,7 @@ func TestViewScripts(t *testing.T) {
 }
 
 func runScript(t *testing.T, cfg WatchConfig, script string) {
-	v := newView(cfg)
+	v := newEventMerger(cfg)
 	first := false
 	for line := range strings.SplitSeq(strings.TrimSpace(script), "\n") {
 		line = strings.TrimSpace(line)
@@ -206,7 +206,7 @@ func runScript(t *testing.T, cfg WatchConfig, script string) {
 			got = requestText(&v, cfg)
 			first = true
 		case "lost":
-			v.abort(viewChanges)
+			v.abort(noSnapshot)
 		case "restored":
 			res := scripted(t, "progress 1")
 			res.Header.Epoch, res.Header.Rev = 2, 1000
@@ -214,7 +214,7 @@ func runScript(t *testing.T, cfg WatchConfig, script string) {
 			if e, ok := errors.AsType[*timelineError](v.handle(res, true)); !ok || e.rev != 1000 {
 				t.Fatalf("a new epoch gives %v", e)
 			}
-			v.abort(viewAll)
+			v.abort(snapshotAll)
 			v.timeline = 1 << 32 // for the next messages of the script
 		default:
 			if err := v.handle(scripted(t, words), first); err != nil {
@@ -242,10 +242,10 @@ func TestResynced(t *testing.T) {
 		if !cfg.Snapshot {
 			cfg.From = 3
 		}
-		v := newView(cfg)
+		v := newEventMerger(cfg)
 		for m := range strings.SplitSeq(test.messages, ", ") {
 			if m == "lost" {
-				v.abort(viewChanges)
+				v.abort(noSnapshot)
 			} else if err := v.handle(scripted(t, m), false); err != nil {
 				t.Fatalf("%s: %v", m, err)
 			}
@@ -268,7 +268,7 @@ func TestViewRefusesNonsense(t *testing.T) {
 		{WatchConfig{Snapshot: true}, "events +/a@1", ErrInternal},
 		{WatchConfig{NoResync: true}, "resync 5", ErrTooLate},
 	} {
-		v := newView(test.cfg)
+		v := newEventMerger(test.cfg)
 		if err := v.handle(scripted(t, test.line), true); !errors.Is(err, test.want) {
 			t.Errorf("%s: %v", test.line, err)
 		}

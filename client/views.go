@@ -30,7 +30,7 @@ type View struct {
 // waits while the store is unavailable. If it fails, the error is the last element.
 func Views(ctx context.Context, src Source, glob string) iter.Seq2[View, error] {
 	return func(yield func(View, error) bool) {
-		if err := yielding(src, glob, yield).track(ctx); err != nil {
+		if err := newYieldTracker(src, glob, yield).track(ctx); err != nil {
 			yield(View{}, err)
 		}
 	}
@@ -41,28 +41,28 @@ func Views(ctx context.Context, src Source, glob string) iter.Seq2[View, error] 
 // ErrClosed.
 func FollowViews(ctx context.Context, src Source, glob string) iter.Seq2[View, error] {
 	return func(yield func(View, error) bool) {
-		yielding(src, glob, yield).persist(ctx, func(err error) bool { return yield(View{}, err) })
+		newYieldTracker(src, glob, yield).trackForever(ctx, func(err error) bool { return yield(View{}, err) })
 	}
 }
 
-// yielding returns a tracker that passes each state to yield.
-func yielding(src Source, glob string, yield func(View, error) bool) *tracker {
+// newYieldTracker returns a tracker that passes each state to yield.
+func newYieldTracker(src Source, glob string, yield func(View, error) bool) *viewTracker {
 	var v View
-	return &tracker{src: src, glob: glob, use: func(u update) bool {
+	return &viewTracker{src: src, glob: glob, use: func(u viewUpdate) bool {
 		v.apply(u)
 		return yield(v, nil)
 	}}
 }
 
-// update leads from one View to the next.
-type update struct {
+// viewUpdate leads from one View to the next.
+type viewUpdate struct {
 	Step
-	whole bool // the events are all files, and replace the earlier ones
+	replacesAll bool // the events are all files, and replace the earlier ones
 }
 
-func (v *View) apply(u update) {
+func (v *View) apply(u viewUpdate) {
 	v.Rev = u.Rev
-	if u.whole {
+	if u.replacesAll {
 		v.Files = make(map[string]File, len(u.Events))
 	}
 	for _, ev := range u.Events {
@@ -76,15 +76,15 @@ func (v *View) apply(u update) {
 
 // readAll returns the files that match glob. Its rev is at least that of every write acknowledged
 // before the call.
-func readAll(ctx context.Context, src Source, glob string) (update, error) {
+func readAll(ctx context.Context, src Source, glob string) (viewUpdate, error) {
 	rev, err := src.Rev(ctx)
 	if err != nil {
-		return update{}, err
+		return viewUpdate{}, err
 	}
-	u := update{Step{Rev: rev}, true}
+	u := viewUpdate{Step{Rev: rev}, true}
 	for f, err := range src.Walk(ctx, glob, AtRev(rev)) {
 		if err != nil {
-			return update{}, err
+			return viewUpdate{}, err
 		}
 		u.Events = append(u.Events, Event{File: f})
 	}
@@ -92,7 +92,7 @@ func readAll(ctx context.Context, src Source, glob string) (update, error) {
 }
 
 // refuseDir fails if glob is the path of a directory, which matches no file. u has its files.
-func refuseDir(ctx context.Context, src Source, glob string, u update) error {
+func refuseDir(ctx context.Context, src Source, glob string, u viewUpdate) error {
 	if len(u.Events) > 0 || strings.ContainsAny(glob, "*?") {
 		return nil
 	}
@@ -105,37 +105,37 @@ func refuseDir(ctx context.Context, src Source, glob string, u update) error {
 	return nil
 }
 
-// tracker reads the changes of the files that match glob. It is the one loop behind all followers.
-type tracker struct {
+// viewTracker reads the changes of the files that match glob. It is the one loop behind all followers.
+type viewTracker struct {
 	src  Source
 	glob string
 	opts []WatchOption
 	// use gets each rev that changes the files. If it returns false, the tracker stops.
-	use func(update) bool
+	use func(viewUpdate) bool
 	// from is the rev at which the next attempt begins. If it is 0, that begins with all files.
 	from int64
-	// refusals spaces the attempts of persist.
-	refusals backoff.Backoff
+	// retryBackoff spaces the attempts of persist.
+	retryBackoff backoff.Backoff
 }
 
-// persist is track, but passes each error to report, and tries again: a right may return. It stops
+// trackForever is track, but passes each error to report, and tries again: a right may return. It stops
 // when ctx is done, the client is closed, or use or report returns false.
-func (t *tracker) persist(ctx context.Context, report func(error) bool) {
-	t.refusals = backoff.Backoff{Min: followPause, Max: maxFollowPause}
+func (t *viewTracker) trackForever(ctx context.Context, report func(error) bool) {
+	t.retryBackoff = backoff.Backoff{Min: followPause, Max: maxFollowPause}
 	t.opts = append(t.opts, rareMarks{}) // a program may follow its settings for months
 	for {
 		err := t.track(ctx)
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		if !report(err) || errors.Is(err, ErrClosed) || sleep.For(ctx, t.refusals.Fail()) != nil {
+		if !report(err) || errors.Is(err, ErrClosed) || sleep.For(ctx, t.retryBackoff.Fail()) != nil {
 			return
 		}
 	}
 }
 
 // track runs until an error that is neither an outage nor a gap. It returns nil if use has stopped it.
-func (t *tracker) track(ctx context.Context) error {
+func (t *viewTracker) track(ctx context.Context) error {
 	for {
 		err := t.attempt(ctx)
 		t.from = 0
@@ -156,14 +156,14 @@ func isOutage(err error) bool {
 }
 
 // attempt reads the files if necessary, and then runs one watch.
-func (t *tracker) attempt(ctx context.Context) error {
+func (t *viewTracker) attempt(ctx context.Context) error {
 	if t.from == 0 {
 		u, err := readAll(ctx, t.src, t.glob)
 		if err != nil || !t.use(u) {
 			return err
 		}
 		t.from = u.Rev + 1
-		t.refusals.Reset()
+		t.retryBackoff.Reset()
 	}
 	var events []Event
 	for ev, err := range t.src.Watch(ctx, t.glob, append(t.opts, From(t.from), NoResync())...) {
@@ -174,7 +174,7 @@ func (t *tracker) attempt(ctx context.Context) error {
 		if ev.More {
 			continue
 		}
-		if !t.use(update{Step: Step{ev.Rev, events}}) {
+		if !t.use(viewUpdate{Step: Step{ev.Rev, events}}) {
 			return nil
 		}
 		events = nil

@@ -411,7 +411,7 @@ func TestSlowConsumer(t *testing.T) {
 				t.Fatal(err)
 			}
 			held := 0
-			for _, s := range w.view.queue {
+			for _, s := range w.merger.queue {
 				held += max(len(s.list), 1)
 			}
 			if held > 10 {

@@ -32,10 +32,10 @@ type watchSet struct {
 	c      *Client
 	conn   *route.Conn
 	cancel context.CancelFunc
-	// only is the single watch of the set. It is nil if the set is shared.
-	only *watchQueue
+	// soleWatch is the single watch of the set. It is nil if the set is shared.
+	soleWatch *watchQueue
 	// monitored is the stream at the monitor of conn.
-	monitored *pipe.Stream
+	monitored *pipe.MonitoredStream
 
 	mu       sync.Mutex
 	stream   doozerpb.Doozer_WatchesClient // nil until gRPC has opened it
@@ -50,15 +50,15 @@ type watchSet struct {
 	// paused reports that the stream is not read, because the consumer of the only watch
 	// is behind.
 	paused bool
-	// unused runs closeIfUnused. It is nil until the set has been empty.
-	unused *time.Timer
-	dead   error
+	// idleTimer runs closeIfUnused. It is nil until the set has been empty.
+	idleTimer *time.Timer
+	closeErr  error
 }
 
 // sharedSets holds the shared sets of a client.
 type sharedSets struct {
-	mu sync.Mutex
-	by map[*route.Conn]*watchSet
+	mu     sync.Mutex
+	byConn map[*route.Conn]*watchSet
 }
 
 // watchQueue has the received messages of one watch.
@@ -107,7 +107,7 @@ func (c *Client) openWatch(q *watchQueue, req *doozerpb.WatchRequest, slow bool)
 	}
 	id := x.add(q, req)
 	q.close = func() { x.close(id) }
-	if x.only != nil {
+	if x.soleWatch != nil {
 		q.close = x.cancel
 	}
 	return nil
@@ -125,21 +125,21 @@ func (c *Client) setFor(q *watchQueue, snapshot, slow bool) (*watchSet, error) {
 	if q.conn.Streams() < limit {
 		return c.newWatchSet(q.conn, q)
 	}
-	if x := c.sets.by[q.conn]; x != nil {
+	if x := c.sets.byConn[q.conn]; x != nil {
 		return x, nil
 	}
 	x, err := c.newWatchSet(q.conn, nil)
 	if err != nil {
 		return nil, err
 	}
-	c.sets.by[q.conn] = x
+	c.sets.byConn[q.conn] = x
 	return x, nil
 }
 
 func (c *Client) newWatchSet(conn *route.Conn, only *watchQueue) (*watchSet, error) {
-	ctx, cancel := context.WithCancel(c.life)
+	ctx, cancel := context.WithCancel(c.lifetime)
 	x := &watchSet{
-		c: c, conn: conn, cancel: cancel, only: only,
+		c: c, conn: conn, cancel: cancel, soleWatch: only,
 		open: map[uint64]*watchQueue{}, starting: map[uint64]*watchQueue{},
 	}
 	x.monitored = conn.Add(func() { c.router.Go(func() { x.ping(ctx) }) }, x.stop)
@@ -151,49 +151,49 @@ func (c *Client) newWatchSet(conn *route.Conn, only *watchQueue) (*watchSet, err
 }
 
 // add opens a watch and returns its id.
-func (x *watchSet) add(q *watchQueue, req *doozerpb.WatchRequest) uint64 {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.dead != nil { // it has just failed
-		q.push(watchMsg{err: x.dead})
+func (ws *watchSet) add(q *watchQueue, req *doozerpb.WatchRequest) uint64 {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if ws.closeErr != nil { // it has just failed
+		q.push(watchMsg{err: ws.closeErr})
 		return 0
 	}
-	x.lastID++
-	x.open[x.lastID] = q
-	x.starting[x.lastID] = q
-	x.toOpen = append(x.toOpen, &doozerpb.WatchesRequest_Open{Id: x.lastID, Watch: req})
-	x.monitored.Expect(time.Now())
-	x.startSending()
-	return x.lastID
+	ws.lastID++
+	ws.open[ws.lastID] = q
+	ws.starting[ws.lastID] = q
+	ws.toOpen = append(ws.toOpen, &doozerpb.WatchesRequest_Open{Id: ws.lastID, Watch: req})
+	ws.monitored.Expect(time.Now())
+	ws.startSending()
+	return ws.lastID
 }
 
 // receive opens the stream and distributes its messages until it fails.
-func (x *watchSet) receive(ctx context.Context) error {
-	stream, err := doozerpb.NewDoozerClient(x.conn).Watches(ctx)
+func (ws *watchSet) receive(ctx context.Context) error {
+	stream, err := doozerpb.NewDoozerClient(ws.conn).Watches(ctx)
 	if err != nil {
 		return err
 	}
-	x.conn.WatchStreams.Add(1)
-	defer x.conn.WatchStreams.Add(-1)
-	x.mu.Lock()
-	x.stream = stream
-	x.startSending()
-	x.mu.Unlock()
+	ws.conn.WatchStreams.Add(1)
+	defer ws.conn.WatchStreams.Add(-1)
+	ws.mu.Lock()
+	ws.stream = stream
+	ws.startSending()
+	ws.mu.Unlock()
 	for {
 		m, err := stream.Recv()
 		if err == nil {
-			err = x.c.router.CheckWatch(x.conn, m.GetHeader(), route.WatchRunning)
+			err = ws.c.router.CheckWatch(ws.conn, m.GetHeader(), route.WatchRunning)
 		}
 		if err != nil {
 			return err
 		}
-		x.handle(m)
-		if x.only != nil {
-			x.only.awaitConsumer(ctx)
-			x.mu.Lock()
-			x.paused = false
-			x.responded()
-			x.mu.Unlock()
+		ws.handle(m)
+		if ws.soleWatch != nil {
+			ws.soleWatch.awaitConsumer(ctx)
+			ws.mu.Lock()
+			ws.paused = false
+			ws.responded()
+			ws.mu.Unlock()
 		}
 	}
 }
@@ -201,43 +201,43 @@ func (x *watchSet) receive(ctx context.Context) error {
 // responded reports to the monitor that the node has responded, and when its next message is
 // due. The first message of a watch is due at once, and a progress mark after two
 // intervals: the first can take one and a half, and an idle watch is in no hurry.
-// The caller holds x.mu.
-func (x *watchSet) responded() {
-	x.monitored.Responded()
+// The caller holds ws.mu.
+func (ws *watchSet) responded() {
+	ws.monitored.Responded()
 	switch {
-	case len(x.open) == 0 || x.paused:
-	case len(x.starting) > 0:
-		x.monitored.Expect(time.Now())
+	case len(ws.open) == 0 || ws.paused:
+	case len(ws.starting) > 0:
+		ws.monitored.Expect(time.Now())
 	default:
-		x.monitored.Expect(time.Now().Add(2 * x.interval))
+		ws.monitored.Expect(time.Now().Add(2 * ws.interval))
 	}
 }
 
 // ping requests the node's identity, because the stream has no request that the node
 // responds to at once. An error is a response too, unless it also ends the stream.
 // Watches that wait for a majority at a node without one move to another node.
-func (x *watchSet) ping(ctx context.Context) {
-	x.mu.Lock()
-	opened := x.stream != nil
-	x.mu.Unlock()
-	if !opened && x.conn.GetState() == connectivity.Ready {
-		x.stop(errNoStream) // a ping would wait too, and close the other streams
+func (ws *watchSet) ping(ctx context.Context) {
+	ws.mu.Lock()
+	opened := ws.stream != nil
+	ws.mu.Unlock()
+	if !opened && ws.conn.GetState() == connectivity.Ready {
+		ws.stop(errNoStream) // a ping would wait too, and close the other streams
 		return
 	}
-	res, err := doozerpb.NewDoozerClient(x.conn).Self(ctx, &doozerpb.SelfRequest{})
-	x.mu.Lock()
-	starting := len(x.starting) > 0
-	x.responded()
-	x.mu.Unlock()
+	res, err := doozerpb.NewDoozerClient(ws.conn).Self(ctx, &doozerpb.SelfRequest{})
+	ws.mu.Lock()
+	starting := len(ws.starting) > 0
+	ws.responded()
+	ws.mu.Unlock()
 	if err != nil || !starting {
 		return
 	}
-	if err := x.c.router.CheckWatch(x.conn, res.GetHeader(), route.WatchStarting); err != nil {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		for id, q := range x.starting {
+	if err := ws.c.router.CheckWatch(ws.conn, res.GetHeader(), route.WatchStarting); err != nil {
+		ws.mu.Lock()
+		defer ws.mu.Unlock()
+		for id, q := range ws.starting {
 			if !q.local {
-				x.closeLocked(id)
+				ws.closeLocked(id)
 				q.push(watchMsg{err: err})
 			}
 		}
@@ -245,17 +245,17 @@ func (x *watchSet) ping(ctx context.Context) {
 }
 
 // startSending starts the sending goroutine, unless it runs or the stream is not open yet.
-// The caller holds x.mu.
-func (x *watchSet) startSending() {
-	if x.stream != nil && !x.sending {
-		x.sending = x.c.router.Go(x.send)
+// The caller holds ws.mu.
+func (ws *watchSet) startSending() {
+	if ws.stream != nil && !ws.sending {
+		ws.sending = ws.c.router.Go(ws.send)
 	}
 }
 
 // send sends requests until none is queued.
-func (x *watchSet) send() {
-	for m := x.nextRequest(); m != nil; m = x.nextRequest() {
-		if err := x.stream.Send(m); err != nil {
+func (ws *watchSet) send() {
+	for m := ws.nextRequest(); m != nil; m = ws.nextRequest() {
+		if err := ws.stream.Send(m); err != nil {
 			return // Recv returns the reason
 		}
 	}
@@ -263,23 +263,23 @@ func (x *watchSet) send() {
 
 // nextRequest removes and returns all queued requests. If it returns nil, the sending
 // goroutine must exit.
-func (x *watchSet) nextRequest() *doozerpb.WatchesRequest {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if len(x.toOpen)+len(x.toClose) == 0 {
-		x.sending = false
+func (ws *watchSet) nextRequest() *doozerpb.WatchesRequest {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if len(ws.toOpen)+len(ws.toClose) == 0 {
+		ws.sending = false
 		return nil
 	}
-	m := &doozerpb.WatchesRequest{Open: x.toOpen, Close: x.toClose}
-	x.toOpen, x.toClose = nil, nil
+	m := &doozerpb.WatchesRequest{Open: ws.toOpen, Close: ws.toClose}
+	ws.toOpen, ws.toClose = nil, nil
 	return m
 }
 
 // progress returns the shortest interval of progress marks of the open watches. The
-// caller holds x.mu.
-func (x *watchSet) progress() time.Duration {
+// caller holds ws.mu.
+func (ws *watchSet) progress() time.Duration {
 	least := maxWatchProgress
-	for _, q := range x.open {
+	for _, q := range ws.open {
 		least = min(least, q.progress)
 		if least <= watchProgress {
 			break
@@ -289,23 +289,23 @@ func (x *watchSet) progress() time.Duration {
 }
 
 // handle processes a message.
-func (x *watchSet) handle(m *doozerpb.WatchesResponse) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
+func (ws *watchSet) handle(m *doozerpb.WatchesResponse) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
 	marked := false
 	for _, t := range m.GetTold() {
-		x.dispatch(m.GetHeader(), t)
+		ws.dispatch(m.GetHeader(), t)
 		marked = marked || t.GetKind() == doozerpb.WatchResponse_PROGRESS
 	}
 	if marked {
-		x.interval = x.progress()
+		ws.interval = ws.progress()
 	}
-	x.paused = x.only != nil
-	x.responded()
+	ws.paused = ws.soleWatch != nil
+	ws.responded()
 }
 
-// dispatch delivers an element of a message to its watches. The caller holds x.mu.
-func (x *watchSet) dispatch(h *doozerpb.Header, t *doozerpb.WatchesResponse_Told) {
+// dispatch delivers an element of a message to its watches. The caller holds ws.mu.
+func (ws *watchSet) dispatch(h *doozerpb.Header, t *doozerpb.WatchesResponse_Told) {
 	var m watchMsg
 	for _, e := range t.GetEvents() {
 		m.size += len(e.GetValue()) + len(e.GetPath()) + 128
@@ -316,15 +316,15 @@ func (x *watchSet) dispatch(h *doozerpb.Header, t *doozerpb.WatchesResponse_Told
 		m.res = &doozerpb.WatchResponse{Header: h, Kind: t.GetKind(), Rev: t.GetRev(), Events: t.GetEvents()}
 	}
 	for _, id := range t.GetIds() {
-		q := x.open[id]
-		delete(x.starting, id)
+		q := ws.open[id]
+		delete(ws.starting, id)
 		switch {
 		case q == nil: // already closed
 			continue
 		case m.err != nil:
-			x.remove(id)
-		case x.only == nil && q.full(m.size):
-			x.closeLocked(id)
+			ws.remove(id)
+		case ws.soleWatch == nil && q.full(m.size):
+			ws.closeLocked(id)
 			q.push(watchMsg{err: errSlow})
 			continue
 		case t.GetKind() == doozerpb.WatchResponse_PROGRESS:
@@ -335,71 +335,71 @@ func (x *watchSet) dispatch(h *doozerpb.Header, t *doozerpb.WatchesResponse_Told
 }
 
 // close closes one watch.
-func (x *watchSet) close(id uint64) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.closeLocked(id)
+func (ws *watchSet) close(id uint64) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.closeLocked(id)
 }
 
-// closeLocked is close with x.mu held.
-func (x *watchSet) closeLocked(id uint64) {
-	if x.open[id] == nil {
+// closeLocked is close with ws.mu held.
+func (ws *watchSet) closeLocked(id uint64) {
+	if ws.open[id] == nil {
 		return
 	}
-	x.remove(id)
-	x.toClose = append(x.toClose, id)
-	x.startSending()
+	ws.remove(id)
+	ws.toClose = append(ws.toClose, id)
+	ws.startSending()
 }
 
-// remove forgets a watch. The caller holds x.mu.
-func (x *watchSet) remove(id uint64) {
-	delete(x.open, id)
-	delete(x.starting, id)
-	if len(x.open) > 0 {
+// remove forgets a watch. The caller holds ws.mu.
+func (ws *watchSet) remove(id uint64) {
+	delete(ws.open, id)
+	delete(ws.starting, id)
+	if len(ws.open) > 0 {
 		return
 	}
-	if x.unused == nil {
-		x.unused = time.AfterFunc(idleConnTimeout, x.closeIfUnused)
+	if ws.idleTimer == nil {
+		ws.idleTimer = time.AfterFunc(idleConnTimeout, ws.closeIfUnused)
 	} else {
-		x.unused.Reset(idleConnTimeout)
+		ws.idleTimer.Reset(idleConnTimeout)
 	}
 }
 
 // closeIfUnused closes a shared set without watches, which would keep its connection open.
-func (x *watchSet) closeIfUnused() {
-	x.c.sets.mu.Lock()
-	defer x.c.sets.mu.Unlock()
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if len(x.open) == 0 && x.c.sets.by[x.conn] == x {
-		delete(x.c.sets.by, x.conn)
-		x.cancel()
+func (ws *watchSet) closeIfUnused() {
+	ws.c.sets.mu.Lock()
+	defer ws.c.sets.mu.Unlock()
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if len(ws.open) == 0 && ws.c.sets.byConn[ws.conn] == ws {
+		delete(ws.c.sets.byConn, ws.conn)
+		ws.cancel()
 	}
 }
 
 // stop closes the stream and stops all of its watches with err. Later watches use a
 // new stream. Further calls of stop do nothing.
-func (x *watchSet) stop(err error) {
-	x.cancel()
-	x.monitored.Remove()
-	x.c.sets.mu.Lock()
-	if x.c.sets.by[x.conn] == x {
-		delete(x.c.sets.by, x.conn)
+func (ws *watchSet) stop(err error) {
+	ws.cancel()
+	ws.monitored.Remove()
+	ws.c.sets.mu.Lock()
+	if ws.c.sets.byConn[ws.conn] == ws {
+		delete(ws.c.sets.byConn, ws.conn)
 	}
-	x.c.sets.mu.Unlock()
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.dead != nil {
+	ws.c.sets.mu.Unlock()
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if ws.closeErr != nil {
 		return
 	}
-	x.dead = err
-	if x.unused != nil {
-		x.unused.Stop()
+	ws.closeErr = err
+	if ws.idleTimer != nil {
+		ws.idleTimer.Stop()
 	}
-	for _, q := range x.open {
+	for _, q := range ws.open {
 		q.push(watchMsg{err: err})
 	}
-	x.open, x.starting = nil, nil
+	ws.open, ws.starting = nil, nil
 }
 
 // full reports whether a shared set must not add another message of this size.

@@ -8,16 +8,16 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// ballotTimeouts allows the disks of other voters to be this many election timeouts
+// campaignHoldTimeouts allows the disks of other voters to be this many election timeouts
 // slower than this node's. It is a guess. A ballot lasts that long only if a
 // message is lost unnoticed, or if a node hangs in the middle of an election.
-const ballotTimeouts = 8
+const campaignHoldTimeouts = 8
 
 // slowestVote limits the estimates of how long a vote takes. They come from measurements, which
 // may include an outage of any length.
 const slowestVote = 30 * time.Second
 
-// ballot keeps a node from interrupting an election that makes progress. An election
+// campaignHold keeps a node from interrupting an election that makes progress. An election
 // takes two syncs in a row: the candidate's, and then the voters'. On slow disks, a
 // timeout would start the next election before any could end.
 //
@@ -38,17 +38,17 @@ const slowestVote = 30 * time.Second
 // A voter waits until its candidate campaigns again or disconnects.
 //
 // A ballot only delays campaigns, so safety doesn't depend on it. Owned by the core.
-type ballot struct {
+type campaignHold struct {
 	// term is the last term that had a ballot or a leader.
 	term uint64
 	// candidate is the node that this one has voted for.
 	candidate uint64
-	// opened is the time of the vote, or zero once the ballot is closed.
-	opened time.Time
+	// began is the time of the vote, or zero once the ballot is closed.
+	began time.Time
 	// syncTime is the time spent so far on storing the vote.
 	syncTime time.Duration
-	// doubtful is set once this candidate's supporters are no majority.
-	doubtful bool
+	// lacksMajority is set once this candidate's supporters are no majority.
+	lacksMajority bool
 	// supporters lists the supporters of this node's latest campaign.
 	supporters []uint64
 	// votes lists the nodes that have voted for this one.
@@ -60,34 +60,34 @@ type ballot struct {
 }
 
 // observe opens or closes the ballot. st is raft's new state, and c still has the old one.
-func (b *ballot) observe(c *core, st *raft.BasicStatus) {
+func (h *campaignHold) observe(c *core, st *raft.BasicStatus) {
 	term, vote := st.HardState.GetTerm(), st.HardState.GetVote()
 	switch {
 	case st.Lead != raft.None:
 		won := st.Lead == c.cfg.ID && c.role == raft.StateCandidate
-		if won && c.now.Sub(b.opened) > c.cfg.heartbeat() {
-			c.announce(term)
+		if won && c.now.Sub(h.began) > c.cfg.heartbeat() {
+			c.sendFirstHeartbeats(term)
 		}
-		*b = ballot{term: term}
-	case term == b.term:
+		*h = campaignHold{term: term}
+	case term == h.term:
 	case vote == raft.None:
-		b.close()
+		h.end()
 	default:
-		*b = ballot{term: term, candidate: vote, opened: c.now, supporters: b.supporters, lateVote: b.lateVote, extension: 2 * b.lateVote}
+		*h = campaignHold{term: term, candidate: vote, began: c.now, supporters: h.supporters, lateVote: h.lateVote, extension: 2 * h.lateVote}
 		if vote == c.cfg.ID && c.leader != raft.None {
 			// A transfer has no pre-votes. The old leader may be stuck or about to exit.
-			b.supporters = slices.DeleteFunc(memberIDs(c.storage.confState()), func(id uint64) bool {
+			h.supporters = slices.DeleteFunc(memberIDs(c.storage.confState()), func(id uint64) bool {
 				return id == c.leader || !c.cfg.Transport.Connected(id)
 			})
-			b.extension = 2 * min(c.commitTimer.last, slowestVote)
+			h.extension = 2 * min(c.commitTimer.last, slowestVote)
 		}
 	}
 }
 
-// announce sends heartbeats for the winner of a slow election. It steps down unless a
+// sendFirstHeartbeats sends heartbeats for the winner of a slow election. It steps down unless a
 // majority responds within an election timeout. Responses to its first entry wait for the
 // disks, and raft's first heartbeat would leave too little time for a long round trip.
-func (c *core) announce(term uint64) {
+func (c *core) sendFirstHeartbeats(term uint64) {
 	for _, id := range memberIDs(c.storage.confState()) {
 		if id != c.cfg.ID {
 			m := &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: new(c.cfg.ID), To: &id, Term: &term}
@@ -97,83 +97,83 @@ func (c *core) announce(term uint64) {
 }
 
 // tick measures syncTime.
-func (b *ballot) tick(c *core) {
-	if b.isOpen(c) && c.stalled() > 0 {
-		b.syncTime = c.now.Sub(b.opened)
+func (h *campaignHold) tick(c *core) {
+	if h.isActive(c) && c.stalled() > 0 {
+		h.syncTime = c.now.Sub(h.began)
 	}
 }
 
-func (b *ballot) isOpen(c *core) bool {
-	if b.opened.IsZero() {
+func (h *campaignHold) isActive(c *core) bool {
+	if h.began.IsZero() {
 		return false
 	}
-	margin := ballotTimeouts * c.cfg.electionTimeout()
-	wait := b.syncTime + margin + b.extension
-	if b.doubtful {
-		wait = min(b.syncTime, margin)
+	margin := campaignHoldTimeouts * c.cfg.electionTimeout()
+	wait := h.syncTime + margin + h.extension
+	if h.lacksMajority {
+		wait = min(h.syncTime, margin)
 	}
-	return c.now.Sub(b.opened) < b.syncTime+wait
+	return c.now.Sub(h.began) < h.syncTime+wait
 }
 
-func (b *ballot) close() { b.opened = time.Time{} }
+func (h *campaignHold) end() { h.began = time.Time{} }
 
 // withdraw records that a peer no longer takes part in the ballot.
-func (b *ballot) withdraw(c *core, peer uint64) {
-	if !b.isOpen(c) {
+func (h *campaignHold) withdraw(c *core, peer uint64) {
+	if !h.isActive(c) {
 		return
 	}
-	b.supporters = slices.DeleteFunc(b.supporters, func(id uint64) bool { return id == peer })
-	supports := func(id uint64) bool { return id == c.cfg.ID || slices.Contains(b.supporters, id) }
-	b.doubtful = b.candidate == c.cfg.ID && !c.storage.members.Load().majority(supports)
-	if peer == b.candidate {
-		b.close()
+	h.supporters = slices.DeleteFunc(h.supporters, func(id uint64) bool { return id == peer })
+	supports := func(id uint64) bool { return id == c.cfg.ID || slices.Contains(h.supporters, id) }
+	h.lacksMajority = h.candidate == c.cfg.ID && !c.storage.members.Load().isMajority(supports)
+	if peer == h.candidate {
+		h.end()
 	}
 }
 
 // recordSent must see each message that raft sends at once.
-func (b *ballot) recordSent(m *raftpb.Message) {
+func (h *campaignHold) recordSent(m *raftpb.Message) {
 	if m.GetType() == raftpb.MsgPreVote {
-		b.supporters = nil
+		h.supporters = nil
 	}
 }
 
 // receive must see each message of a peer before raft does.
-func (b *ballot) receive(c *core, m *raftpb.Message) {
+func (h *campaignHold) receive(c *core, m *raftpb.Message) {
 	from := m.GetFrom()
 	switch m.GetType() {
 	case raftpb.MsgPreVoteResp:
-		if m.GetTerm() == c.campaignTerm() && !m.GetReject() && !slices.Contains(b.supporters, from) {
-			b.supporters = append(b.supporters, from)
+		if m.GetTerm() == c.campaignTerm() && !m.GetReject() && !slices.Contains(h.supporters, from) {
+			h.supporters = append(h.supporters, from)
 		}
 	case raftpb.MsgVoteResp:
-		if m.GetTerm() == b.term {
-			b.recordVote(c, m)
+		if m.GetTerm() == h.term {
+			h.recordVote(c, m)
 		}
 	case raftpb.MsgPreVote:
-		if m.GetTerm() > c.term && !slices.Contains(b.votes, from) { // a vote still counts
-			b.withdraw(c, from)
+		if m.GetTerm() > c.term && !slices.Contains(h.votes, from) { // a vote still counts
+			h.withdraw(c, from)
 		}
 	}
 }
 
 // recordVote records a response to this node's request for votes in the ballot's term.
-func (b *ballot) recordVote(c *core, m *raftpb.Message) {
-	hasExpired := !b.opened.IsZero() && !b.isOpen(c)
+func (h *campaignHold) recordVote(c *core, m *raftpb.Message) {
+	hasExpired := !h.began.IsZero() && !h.isActive(c)
 	if hasExpired {
-		b.lateVote = min(max(b.lateVote, c.now.Sub(b.opened)), slowestVote)
+		h.lateVote = min(max(h.lateVote, c.now.Sub(h.began)), slowestVote)
 	}
 	if m.GetReject() {
-		b.withdraw(c, m.GetFrom())
+		h.withdraw(c, m.GetFrom())
 	} else {
-		b.votes = append(b.votes, m.GetFrom())
+		h.votes = append(h.votes, m.GetFrom())
 	}
 }
 
 // ignores reports whether m must not reach raft, because it could depose the winner.
-func (b *ballot) ignores(c *core, m *raftpb.Message) bool {
+func (h *campaignHold) ignores(c *core, m *raftpb.Message) bool {
 	switch m.GetType() {
 	case raftpb.MsgPreVote: // a rival that has lost asks for the next term at once
-		return m.GetTerm() > c.term && b.isOpen(c)
+		return m.GetTerm() > c.term && h.isActive(c)
 	case raftpb.MsgPreVoteResp: // raft would count a late grant for the previous term
 		return !m.GetReject() && m.GetTerm() != c.campaignTerm()
 	}
@@ -253,7 +253,7 @@ func (t *tieBreaker) receive(c *core, m *raftpb.Message) {
 		t.since = c.now
 		t.until = c.now.Add(c.cfg.electionTimeout())
 	}
-	if c.now.Sub(t.since) < 2*c.ballot.lateVote {
+	if c.now.Sub(t.since) < 2*c.campaignHold.lateVote {
 		t.until = c.now.Add(3 * c.cfg.electionTimeout()) // a rival asks again within two
 	}
 }

@@ -13,11 +13,11 @@ import "time"
 
 // A leader proposes the next entry in one of three cases: the queue has as many
 // commands as the last entry, or up to 1/batchDivisor fewer; nothing arrived for
-// 1/batchDivisor of the last commit latency; or batchPatience times that latency
+// 1/batchDivisor of the last commit latency; or batchWaitCommits times that latency
 // has passed since the commit.
 const (
-	batchDivisor  = 8
-	batchPatience = 8
+	batchDivisor     = 8
+	batchWaitCommits = 8
 )
 
 // maxBatchWait limits that wait if commits are slow. Otherwise a trickle of writes after
@@ -43,7 +43,7 @@ func (b *batcher) recordEntry(size int) {
 // recordCommit records the commit of the last entry, and its latency.
 func (b *batcher) recordCommit(now time.Time, latency time.Duration) {
 	b.commitLatency = latency
-	b.deadline = now.Add(min(batchPatience*latency, maxBatchWait))
+	b.deadline = now.Add(min(batchWaitCommits*latency, maxBatchWait))
 }
 
 // expectsMore reports whether more writes are expected than are queued.

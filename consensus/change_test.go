@@ -65,7 +65,7 @@ func TestMajorityOfEachHalf(t *testing.T) {
 		{joint, []uint64{1, 4}, false},
 		{joint, []uint64{3, 4}, false},
 	} {
-		if got := (&membership{conf: tc.conf}).majority(func(id uint64) bool { return slices.Contains(tc.ids, id) }); got != tc.want {
+		if got := (&membership{conf: tc.conf}).isMajority(func(id uint64) bool { return slices.Contains(tc.ids, id) }); got != tc.want {
 			t.Errorf("%v of %v: %v", tc.ids, tc.conf, got)
 		}
 	}

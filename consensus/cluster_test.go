@@ -73,8 +73,8 @@ func (c *cluster) config(id uint64) Config {
 	h := c.hosts[id]
 	cfg := Config{
 		ID: id, Nonce: c.nonce.Add(1), State: h.machine.meta(),
-		Log: h.log, Machine: h.machine, Transport: wire{c.net, id},
-		Tick: testTick, Wall: func() int64 { return time.Now().UnixNano() },
+		Log: h.log, Machine: h.machine, Transport: nodeTransport{c.net, id},
+		Tick: testTick, WallClock: func() int64 { return time.Now().UnixNano() },
 	}
 	if os.Getenv("DOOZER_TEST_LOG") != "" {
 		cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("at", id)

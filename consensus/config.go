@@ -25,10 +25,10 @@ type Config struct {
 	Log       Log
 	Transport Transport
 	Machine   StateMachine
-	// Readable returns an error if a command has a version that Machine does not
+	// CheckVersion returns an error if a command has a version that Machine does not
 	// know. The node then fails before it applies the entry, and a leader does not
 	// accept the command from a peer. Nil means that Machine knows all versions.
-	Readable func(command []byte) error
+	CheckVersion func(command []byte) error
 	// Yield lets goroutines and processes that wait for a processor run first. It
 	// returns immediately if nothing waits. A leader that expects more writes calls
 	// it before it proposes an entry: see gather. Nil means that a leader does not
@@ -50,8 +50,8 @@ type Config struct {
 	Limits Limits
 	Hooks  Hooks
 	Logger *slog.Logger
-	// Wall returns the time for stamping entries, in nanoseconds since 1970.
-	Wall func() int64
+	// WallClock returns the time for stamping entries, in nanoseconds since 1970.
+	WallClock func() int64
 }
 
 // Hooks are called by the node's goroutines and must not block. Nil hooks are
@@ -82,7 +82,7 @@ func (c *Config) prepare() error {
 	if c.ID == 0 {
 		return errors.New("consensus: node id 0")
 	}
-	if c.Log == nil || c.Transport == nil || c.Machine == nil || c.Wall == nil {
+	if c.Log == nil || c.Transport == nil || c.Machine == nil || c.WallClock == nil {
 		return errors.New("consensus: Config lacks Log, Transport, Machine or Wall")
 	}
 	if len(c.State.ConfState.GetVoters()) == 0 || c.State.Index == 0 {
@@ -96,8 +96,8 @@ func (c *Config) prepare() error {
 	c.ElectionTicks = cmp.Or(c.ElectionTicks, 18)
 	c.CheckpointBytes = cmp.Or(c.CheckpointBytes, 128<<20)
 	c.Limits = c.Limits.withDefaults()
-	if c.Readable == nil {
-		c.Readable = func([]byte) error { return nil }
+	if c.CheckVersion == nil {
+		c.CheckVersion = func([]byte) error { return nil }
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

@@ -33,7 +33,7 @@ func TestAnswersWaitForTheDisk(t *testing.T) {
 				sent += len(own)
 			}
 		}
-		w.n.cfg.Transport.(wire).w.set(func(w *network) {
+		w.n.cfg.Transport.(nodeTransport).w.set(func(w *network) {
 			w.filter = func(uint64, uint64, *raftpb.Message) bool { sent++; return false }
 		})
 		log.setHook(func([]*raftpb.Entry) error {

@@ -21,10 +21,10 @@ const (
 	candidateRepeats = 3
 )
 
-// election starts a campaign without an election timeout where waiting would bring
+// earlyCampaign starts a campaign without an election timeout where waiting would bring
 // no new information: the leader's process is dead, or the cluster has just
 // started. PreVote makes an unnecessary campaign harmless. Owned by the core.
-type election struct {
+type earlyCampaign struct {
 	rand *rand.Rand
 	// next is the time of the next campaign, or zero; tries is the number of
 	// campaigns left.
@@ -40,14 +40,14 @@ type election struct {
 	deadLeader struct{ term, id uint64 }
 }
 
-func (e *election) init(cfg *Config) {
+func (e *earlyCampaign) init(cfg *Config) {
 	e.rand = rand.New(rand.NewPCG(cfg.Nonce, cfg.ID))
 	e.connected = map[uint64]bool{}
 }
 
 // leaderKnown is called when a leader becomes known. It cancels the campaigns,
 // unless that leader is dead.
-func (e *election) leaderKnown(term, id uint64) {
+func (e *earlyCampaign) leaderKnown(term, id uint64) {
 	e.hadLeader = true
 	if !e.isDead(term, id) {
 		e.next = time.Time{}
@@ -57,13 +57,13 @@ func (e *election) leaderKnown(term, id uint64) {
 
 // isDead reports whether a leader's process is dead. Raft may still name this
 // leader, because of messages that the leader sent earlier.
-func (e *election) isDead(term, id uint64) bool {
+func (e *earlyCampaign) isDead(term, id uint64) bool {
 	return id != raft.None && e.tries > 0 && term == e.deadLeader.term && id == e.deadLeader.id
 }
 
-// up records a connection. Right after the start, a node that reaches a majority
+// peerUp records a connection. Right after the start, a node that reaches a majority
 // campaigns at once, since no node has a leader yet.
-func (e *election) up(c *core, id uint64) {
+func (e *earlyCampaign) peerUp(c *core, id uint64) {
 	e.connected[id] = true
 	if id == e.deadLeader.id {
 		e.deadLeader.id = raft.None
@@ -71,14 +71,14 @@ func (e *election) up(c *core, id uint64) {
 	if e.hadLeader || c.leader != raft.None || !e.next.IsZero() {
 		return
 	}
-	if c.storage.members.Load().majority(func(id uint64) bool { return id == c.cfg.ID || e.connected[id] }) {
+	if c.storage.members.Load().isMajority(func(id uint64) bool { return id == c.cfg.ID || e.connected[id] }) {
 		e.schedule(c, raft.None)
 	}
 }
 
-// down records a lost connection. refused means that the peer's process is dead. If
+// peerDown records a lost connection. refused means that the peer's process is dead. If
 // the peer was the leader, this node schedules campaigns.
-func (e *election) down(c *core, id uint64, refused bool) {
+func (e *earlyCampaign) peerDown(c *core, id uint64, refused bool) {
 	delete(e.connected, id)
 	if !refused || id != c.leader || c.role == raft.StateLeader {
 		return
@@ -93,7 +93,7 @@ func (e *election) down(c *core, id uint64, refused bool) {
 }
 
 // schedule plans campaigns by this node's rank among the remaining voters.
-func (e *election) schedule(c *core, dead uint64) {
+func (e *earlyCampaign) schedule(c *core, dead uint64) {
 	voters := c.storage.voters()
 	if !voters[c.cfg.ID] {
 		return
@@ -110,12 +110,12 @@ func (e *election) schedule(c *core, dead uint64) {
 	e.next = c.now.Add(campaignDelay + rank*campaignStep + e.jitter())
 }
 
-func (e *election) jitter() time.Duration {
+func (e *earlyCampaign) jitter() time.Duration {
 	return time.Duration(e.rand.Int64N(int64(3 * time.Millisecond)))
 }
 
-// campaign campaigns if the time for it has come.
-func (e *election) campaign(c *core) {
+// startIfDue campaigns if the time for it has come.
+func (e *earlyCampaign) startIfDue(c *core) {
 	if e.next.IsZero() || c.now.Before(e.next) {
 		return
 	}
@@ -127,7 +127,7 @@ func (e *election) campaign(c *core) {
 	if c.leader != raft.None || c.role == raft.StateLeader || e.tries == 0 {
 		return
 	}
-	if c.ballot.isOpen(c) {
+	if c.campaignHold.isActive(c) {
 		e.next = c.now.Add(campaignRepeat + e.jitter()*5)
 		return
 	}

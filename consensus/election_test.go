@@ -95,7 +95,7 @@ func TestSplitVote(t *testing.T) {
 		return slices.ContainsFunc(h.sent[sent:], func(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgPreVote })
 	}
 	for !again() {
-		if h.c.election.next.IsZero() {
+		if h.c.earlyCampaign.next.IsZero() {
 			t.Fatal("it gave up")
 		}
 		h.now = h.c.nextWake()

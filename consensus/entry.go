@@ -45,9 +45,9 @@ func appendGroup(dst []byte, origin, nonce uint64, ps []*Proposal) []byte {
 	return dst
 }
 
-// group is a decoded group. The entryReader reuses its slices, and the commands
+// commandGroup is a decoded group. The entryReader reuses its slices, and the commands
 // alias the entry.
-type group struct {
+type commandGroup struct {
 	origin, nonce uint64
 	ids           []uint64
 	commands      [][]byte
@@ -57,12 +57,12 @@ type group struct {
 type entryReader struct {
 	ids      []uint64
 	commands [][]byte
-	groups   []group
+	groups   []commandGroup
 }
 
 // decode splits an entry into its groups. The result is valid until the next call.
 // Errors wrap errBadEntry or ErrNewerFormat. decode never panics.
-func (r *entryReader) decode(data []byte) (now int64, groups []group, err error) {
+func (r *entryReader) decode(data []byte) (now int64, groups []commandGroup, err error) {
 	if len(data) > 0 && data[0] > entryVersion {
 		return 0, nil, fmt.Errorf("%w: entry format %d, but this version reads only up to %d", ErrNewerFormat, data[0], entryVersion)
 	}
@@ -127,7 +127,7 @@ func (r *entryReader) decodeGroup(b []byte) ([]byte, error) {
 		r.commands = append(r.commands, b[:size:size])
 		b = b[size:]
 	}
-	r.groups = append(r.groups, group{origin: origin, nonce: nonce, ids: r.ids[first:]})
+	r.groups = append(r.groups, commandGroup{origin: origin, nonce: nonce, ids: r.ids[first:]})
 	return b, nil
 }
 

@@ -40,13 +40,13 @@ var (
 	// ErrDamaged is wrapped by the error of a checkpoint that has met damage in the
 	// previous one. The node continues, but makes no checkpoint until Node.Repair.
 	ErrDamaged = errors.New("the checkpoint needs a repair")
-	// ErrLostEntries is reported when a peer proves that this node once had entries
+	// ErrMissingEntries is reported when a peer proves that this node once had entries
 	// that are now missing: its disk lost synced data.
-	ErrLostEntries = errors.New("this node has lost log entries it had acknowledged")
-	// ErrOtherHistory is reported when a leader's log differs from the entries that
+	ErrMissingEntries = errors.New("this node has lost log entries it had acknowledged")
+	// ErrLogsDiverged is reported when a leader's log differs from the entries that
 	// this node has applied. A majority has lost committed entries, and the
 	// leader's new entries must not be appended to this node's log.
-	ErrOtherHistory = errors.New("the cluster has lost log entries that this node has")
+	ErrLogsDiverged = errors.New("the cluster has lost log entries that this node has")
 	// ErrInconsistent is wrapped by the error of Open if the log and the checkpoint don't
 	// fit together.
 	ErrInconsistent = errors.New("the data is damaged")

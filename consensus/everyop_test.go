@@ -35,7 +35,7 @@ type diskCluster struct {
 	log   *wal.Log // of faulty
 	now   time.Time
 	cut   bool // faulty is disconnected
-	mail  []mail
+	mail  []queuedMessage
 
 	proposed []string
 	acked    []string // proposals that succeeded
@@ -45,7 +45,7 @@ type diskCluster struct {
 	counts   map[string]int
 }
 
-type mail struct {
+type queuedMessage struct {
 	from, to uint64
 	m        *raftpb.Message
 }
@@ -84,7 +84,7 @@ func newDiskCluster(t *testing.T, nodes int, seed uint64) *diskCluster {
 func (b *diskCluster) start(id uint64, log Log, machine StateMachine, state Meta) (err error) {
 	b.nodes[id], err = OpenStepper(Config{
 		ID: id, Nonce: b.rng.Uint64(), State: state, Log: log, Machine: machine, Transport: diskTransport{b, id},
-		CheckpointBytes: 4 * entryCost, Wall: func() int64 { return b.now.UnixNano() },
+		CheckpointBytes: 4 * entryCost, WallClock: func() int64 { return b.now.UnixNano() },
 	}, func() time.Time { return b.now })
 	return err
 }
@@ -121,7 +121,7 @@ func (x diskTransport) Send(msgs []*raftpb.Message) {
 		if x.self == faulty {
 			x.b.promise(m)
 		}
-		x.b.mail = append(x.b.mail, mail{x.self, m.GetTo(), proto.Clone(m).(*raftpb.Message)})
+		x.b.mail = append(x.b.mail, queuedMessage{x.self, m.GetTo(), proto.Clone(m).(*raftpb.Message)})
 	}
 }
 
@@ -158,7 +158,7 @@ func (b *diskCluster) settle() {
 			if s == nil {
 				continue
 			}
-			w := s.Work()
+			w := s.PendingSteps()
 			for _, step := range []struct {
 				work bool
 				run  func()

@@ -59,7 +59,7 @@ func newHandCore(t testing.TB) *handCore {
 	}
 	cfg := &Config{
 		ID: 1, Nonce: 9, State: Meta{Index: 3, Term: 2, ConfState: &raftpb.ConfState{Voters: []uint64{1, 2, 3}}},
-		Log: h.log, Machine: newMachine(Meta{}), Transport: nullTransport{}, Wall: func() int64 { return 1 },
+		Log: h.log, Machine: newMachine(Meta{}), Transport: nullTransport{}, WallClock: func() int64 { return 1 },
 		Logger: slog.New(slog.DiscardHandler),
 	}
 	if err := cfg.prepare(); err != nil {
@@ -69,7 +69,7 @@ func newHandCore(t testing.TB) *handCore {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if h.c, err = newCore(cfg, testDriver{func(err error) { h.fatal = err }, true}, st, newPending(), h.now); err != nil {
+	if h.c, err = newCore(cfg, testDriver{func(err error) { h.fatal = err }, true}, st, newProposalTable(), h.now); err != nil {
 		t.Fatal(err)
 	}
 	h.applied = cfg.State.Index
@@ -181,7 +181,7 @@ func (h *handCore) become(role string) *handCore {
 		h.receive(peerMessage(raftpb.MsgVoteResp, handTerm+1, nil))
 		h.receive(peerMessage(raftpb.MsgAppResp, handTerm+1, func(m *raftpb.Message) { m.Index = new(uint64(handLast + 1)) }))
 		// Add a pending read, so that the heartbeats contain a read position.
-		h.c.reads.add([]*read{{deadline: h.now.Add(time.Hour), done: func(error) {}}})
+		h.c.reads.add([]*pendingRead{{deadline: h.now.Add(time.Hour), done: func(error) {}}})
 		h.run()
 	}
 	want := map[string]raft.StateType{

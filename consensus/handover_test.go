@@ -10,10 +10,10 @@ import (
 // lossyTransport is connected to all nodes but one.
 type lossyTransport struct {
 	nullTransport
-	lost *uint64
+	disconnected *uint64
 }
 
-func (t lossyTransport) Connected(id uint64) bool { return id != *t.lost }
+func (t lossyTransport) Connected(id uint64) bool { return id != *t.disconnected }
 
 // TestHandoverEnds lets a transfer fail, and checks for how long the leader holds a command back.
 // testdata/elections/slow-successor.txt has a handover that succeeds.
@@ -32,7 +32,7 @@ func TestHandoverEnds(t *testing.T) {
 		"the successor hangs while it lags": {commit: time.Second, lags: true, hung: true, want: timeout},
 	} {
 		var lost uint64
-		l := newLab(t, 3, func(c *Config) { c.Transport = lossyTransport{lost: &lost} })
+		l := newLab(t, 3, func(c *Config) { c.Transport = lossyTransport{disconnected: &lost} })
 		l.elect(1)
 		leader := l.cores[0]
 		propose := func() {

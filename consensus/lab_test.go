@@ -54,7 +54,7 @@ func newLab(t *testing.T, n int, tune func(*Config)) *lab {
 		log := &memLog{}
 		cfg := &Config{
 			ID: id, Nonce: id, State: Bootstrap(slices.Clone(ids)), Log: log, Machine: newMachine(Meta{}),
-			Transport: nullTransport{}, Wall: func() int64 { return 1 }, Logger: slog.New(slog.DiscardHandler),
+			Transport: nullTransport{}, WallClock: func() int64 { return 1 }, Logger: slog.New(slog.DiscardHandler),
 		}
 		if tune != nil {
 			tune(cfg)
@@ -68,7 +68,7 @@ func newLab(t *testing.T, n int, tune func(*Config)) *lab {
 		}
 		node := &labCore{log: log, applied: cfg.State.Index}
 		node.failed = func(err error) { t.Errorf("node %d failed: %v", id, err) }
-		if node.c, err = newCore(cfg, node, st, newPending(), l.now); err != nil {
+		if node.c, err = newCore(cfg, node, st, newProposalTable(), l.now); err != nil {
 			t.Fatal(err)
 		}
 		l.cores = append(l.cores, node)

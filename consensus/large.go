@@ -36,23 +36,23 @@ type largeItem struct {
 	group    []byte
 }
 
-// window limits the bytes in flight to about what has arrived within the last
+// largeWindow limits the bytes in flight to about what has arrived within the last
 // windowTime. Owned by the core.
-type window struct {
+type largeWindow struct {
 	at       time.Time // of the last update
 	inFlight int
 	arrived  float64 // bytes; decays with windowTime
 }
 
 // update records how many bytes are in flight now. The others have arrived.
-func (w *window) update(now time.Time, inFlight int) {
+func (w *largeWindow) update(now time.Time, inFlight int) {
 	w.arrived += float64(max(0, w.inFlight-inFlight))
 	w.arrived *= math.Exp(-max(0, now.Sub(w.at).Seconds()) / windowTime.Seconds())
 	w.at = now
 	w.inFlight = inFlight
 }
 
-func (w *window) hasRoom() bool { return w.inFlight < max(minWindow, int(w.arrived)) }
+func (w *largeWindow) hasRoom() bool { return w.inFlight < max(minWindow, int(w.arrived)) }
 
 // forwardMeter is an optional part of a Transport. Without it, a follower forwards large
 // commands at once.
@@ -95,7 +95,7 @@ func (c *core) releaseLarge() bool {
 	if next := c.large[0]; next.proposal != nil {
 		c.queue = append(c.queue, next.proposal)
 	} else {
-		c.remote = append(c.remote, next.group)
+		c.forwardedGroups = append(c.forwardedGroups, next.group)
 	}
 	c.large = dropFront(c.large, 1)
 	return true
@@ -118,15 +118,15 @@ func (c *core) expireLarge() {
 		if item.proposal == nil || item.proposal.Deadline.After(c.now) {
 			return false
 		}
-		c.out.failed = append(c.out.failed, failure{proposal: item.proposal, err: ErrDeadline})
+		c.out.failed = append(c.out.failed, failedRequest{proposal: item.proposal, err: ErrDeadline})
 		return true
 	})
 }
 
-// dropRemote drops all forwarded groups. Their senders submit them again.
-func (c *core) dropRemote() {
-	c.remote = nil
-	c.remoteBytes = 0
+// dropForwardedGroups drops all forwarded groups. Their senders submit them again.
+func (c *core) dropForwardedGroups() {
+	c.forwardedGroups = nil
+	c.forwardedBytes = 0
 	c.large = slices.DeleteFunc(c.large, func(item largeItem) bool { return item.proposal == nil })
 }
 

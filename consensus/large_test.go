@@ -20,7 +20,7 @@ func TestWindow(t *testing.T) {
 		{"1 Gbit/s", 8 * time.Millisecond, 1, 30, 70},
 		{"round trips of 300 ms", 300 * time.Millisecond, 16, 16, 40},
 	} {
-		var w window
+		var w largeWindow
 		now := time.Unix(1e9, 0)
 		values := 0
 		for range 100 {
@@ -64,7 +64,7 @@ func TestWaitingLargeCommandsExpire(t *testing.T) {
 func TestLargeCommandsLeaveRoom(t *testing.T) {
 	h := newHandCore(t).become("leader")
 	h.c.limits.UncommittedBytes = 8 << 20
-	h.c.window = window{at: h.now, arrived: 100 << 20}
+	h.c.window = largeWindow{at: h.now, arrived: 100 << 20}
 	h.proposeLarge(10)
 	if got := h.c.bytesInFlight() >> 20; got != 4 {
 		t.Errorf("%d MiB are uncommitted, want half of the limit", got)
@@ -174,7 +174,7 @@ func TestLeaderPublishesAgeOfUncommittedEntry(t *testing.T) {
 	h.proposeLarge(1)
 	h.tick(2)
 	n := &Node{core: h.c, cfg: *h.c.cfg}
-	n.progress.Store(&progress{})
+	n.progress.Store(&clusterProgress{})
 	n.publishProgress()
 	if got, want := n.progress.Load().uncommitted, 2*h.c.cfg.Tick; got != want {
 		t.Errorf("the entry has been uncommitted for %v, want %v", got, want)

@@ -55,8 +55,8 @@ func (m *membership) export() Members {
 
 func (m *membership) joint() bool { return len(m.conf.GetVotersOutgoing()) > 0 }
 
-// single reports whether there is only one voter.
-func (m *membership) single() bool { return !m.joint() && len(m.conf.GetVoters()) == 1 }
+// hasOneVoter reports whether there is only one voter.
+func (m *membership) hasOneVoter() bool { return !m.joint() && len(m.conf.GetVoters()) == 1 }
 
 // voterSets returns the sets of voters that must each have a majority: one set, or
 // two in a joint state.
@@ -87,8 +87,8 @@ func (m *membership) encodeVoters() []byte {
 	return b
 }
 
-// majority reports whether ok holds for a majority of each voter set.
-func (m *membership) majority(ok func(id uint64) bool) bool {
+// isMajority reports whether ok holds for a majority of each voter set.
+func (m *membership) isMajority(ok func(id uint64) bool) bool {
 	for _, set := range m.voterSets() {
 		n := 0
 		for _, id := range set {
@@ -161,19 +161,19 @@ func (n *Node) inLoop(f func(*core) (uint64, error)) (index uint64, err error) {
 type memberRole string
 
 const (
-	noMember  memberRole = "not a member"
-	isVoter   memberRole = "a voter"
-	isLearner memberRole = "a learner"
+	roleNone    memberRole = "not a member"
+	roleVoter   memberRole = "a voter"
+	roleLearner memberRole = "a learner"
 )
 
 func (m *membership) role(id uint64) memberRole {
 	switch {
 	case slices.Contains(m.conf.GetVoters(), id):
-		return isVoter
+		return roleVoter
 	case slices.Contains(m.conf.GetLearners(), id):
-		return isLearner
+		return roleLearner
 	}
-	return noMember
+	return roleNone
 }
 
 // changePart is the part of a Change that moves nodes from one role to another.
@@ -186,10 +186,10 @@ type changePart struct {
 
 func (c Change) parts() []changePart {
 	return []changePart{
-		{"add", c.Add, noMember, isLearner, raftpb.ConfChangeAddLearnerNode},
-		{"promote", c.Promote, isLearner, isVoter, raftpb.ConfChangeAddNode},
-		{"demote", c.Demote, isVoter, isLearner, raftpb.ConfChangeAddLearnerNode},
-		{"remove", c.Remove, isLearner, noMember, raftpb.ConfChangeRemoveNode},
+		{"add", c.Add, roleNone, roleLearner, raftpb.ConfChangeAddLearnerNode},
+		{"promote", c.Promote, roleLearner, roleVoter, raftpb.ConfChangeAddNode},
+		{"demote", c.Demote, roleVoter, roleLearner, raftpb.ConfChangeAddLearnerNode},
+		{"remove", c.Remove, roleLearner, roleNone, raftpb.ConfChangeRemoveNode},
 	}
 }
 
@@ -203,7 +203,7 @@ func (c Change) encode(m *membership) (*raftpb.ConfChangeV2, error) {
 			switch is := m.role(id); {
 			case id == raft.None || raft.IsLocalMsgTarget(id) || seen[id]:
 				return nil, fmt.Errorf("%w: %s node %d: invalid or duplicate id", ErrBadChange, p.verb, id)
-			case is == isVoter && p.before == isLearner && p.after == noMember:
+			case is == roleVoter && p.before == roleLearner && p.after == roleNone:
 				return nil, fmt.Errorf("%w: remove node %d: it is a voter, demote it first", ErrBadChange, id)
 			case is != p.before:
 				return nil, fmt.Errorf("%w: %s node %d: it is %s", ErrBadChange, p.verb, id, is)

@@ -27,14 +27,14 @@ type machine struct {
 	durable  machineState
 	lastTime int64
 
-	checkpoints  []Meta
-	staged       int // snapshots that are staged
-	installs     int
-	gate         chan struct{} // checkpoints wait for it unless it is nil
-	applyGate    chan struct{} // Apply waits for it unless it is nil
-	failInstall  error
-	failCommit   error
-	afterInstall func() // called after a snapshot was installed
+	checkpoints      []Meta
+	staged           int // snapshots that are staged
+	installs         int
+	resumeCheckpoint chan struct{} // checkpoints wait for it unless it is nil
+	resumeApply      chan struct{} // Apply waits for it unless it is nil
+	failInstall      error
+	failCommit       error
+	afterInstall     func() // called after a snapshot was installed
 }
 
 func newMachine(m Meta) *machine {
@@ -44,7 +44,7 @@ func newMachine(m Meta) *machine {
 
 func (m *machine) Apply(index uint64, now int64, commands [][]byte, results []any) {
 	m.mu.Lock()
-	gate := m.applyGate
+	gate := m.resumeApply
 	m.mu.Unlock()
 	if gate != nil {
 		<-gate
@@ -69,7 +69,7 @@ func (m *machine) Checkpoint(meta Meta) func() error {
 	installs := m.installs
 	return func() error {
 		m.mu.Lock()
-		gate := m.gate
+		gate := m.resumeCheckpoint
 		m.mu.Unlock()
 		if gate != nil {
 			<-gate
@@ -190,12 +190,14 @@ func (m *machine) meta() Meta {
 
 func (m *machine) confState() *raftpb.ConfState { return m.meta().ConfState }
 
-// stagedBy is a StateMachine that installs a staged snapshot by calling install.
-type stagedBy struct{ install func() error }
+// installFuncMachine is a StateMachine that installs a staged snapshot by calling install.
+type installFuncMachine struct{ install func() error }
 
-func (stagedBy) Apply(uint64, int64, [][]byte, []any)       {}
-func (stagedBy) Checkpoint(Meta) func() error               { return func() error { return nil } }
-func (stagedBy) OpenSnapshot() (Meta, io.ReadCloser, error) { return Meta{}, nil, errCutStream }
-func (s stagedBy) StageSnapshot(Meta, io.Reader) (func() error, func(), error) {
+func (installFuncMachine) Apply(uint64, int64, [][]byte, []any) {}
+func (installFuncMachine) Checkpoint(Meta) func() error         { return func() error { return nil } }
+func (installFuncMachine) OpenSnapshot() (Meta, io.ReadCloser, error) {
+	return Meta{}, nil, errCutStream
+}
+func (s installFuncMachine) StageSnapshot(Meta, io.Reader) (func() error, func(), error) {
 	return s.install, func() {}, nil
 }

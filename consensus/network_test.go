@@ -172,19 +172,19 @@ func (w *network) close() {
 	w.wg.Wait()
 }
 
-// wire is one node's Transport on a network.
-type wire struct {
+// nodeTransport is one node's Transport on a network.
+type nodeTransport struct {
 	w    *network
 	self uint64
 }
 
-func (t wire) Connected(id uint64) bool {
+func (t nodeTransport) Connected(id uint64) bool {
 	t.w.mu.Lock()
 	defer t.w.mu.Unlock()
 	return t.w.nodes[id] != nil && !t.w.link(t.self, id).down
 }
 
-func (t wire) Forward(to, term uint64, group []byte) bool {
+func (t nodeTransport) Forward(to, term uint64, group []byte) bool {
 	t.w.mu.Lock()
 	defer t.w.mu.Unlock()
 	l := t.w.link(t.self, to)
@@ -199,7 +199,7 @@ func (t wire) Forward(to, term uint64, group []byte) bool {
 	return true
 }
 
-func (t wire) Send(msgs []*raftpb.Message) {
+func (t nodeTransport) Send(msgs []*raftpb.Message) {
 	t.w.mu.Lock()
 	defer t.w.mu.Unlock()
 	for _, m := range msgs {

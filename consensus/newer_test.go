@@ -45,7 +45,7 @@ func TestNewerCommandEndsTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var old atomic.Uint64
 		c := newCluster(t, 3, 1, func(cfg *Config) {
-			cfg.Readable = func(command []byte) error {
+			cfg.CheckVersion = func(command []byte) error {
 				if cfg.ID == old.Load() && strings.HasPrefix(string(command), "newer") {
 					return errors.New("a newer command")
 				}

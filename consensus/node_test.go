@@ -304,7 +304,7 @@ func TestConfirmedWhileStopping(t *testing.T) {
 	n.writes.init()
 	n.state.Store(&leadership{})
 	var got error
-	n.core.out.reads = []confirmedReads{{1, []*read{{done: func(err error) { got = err }}}}}
+	n.core.out.reads = []confirmedReads{{1, []*pendingRead{{done: func(err error) { got = err }}}}}
 	n.execute()
 	if got != ErrStopped {
 		t.Errorf("the read completed with %v, want ErrStopped", got)

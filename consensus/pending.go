@@ -34,10 +34,10 @@ type Proposal struct {
 	completed bool
 }
 
-// pending contains the proposals that a leader has. The core adds them, and the
+// proposalTable contains the proposals that a leader has. The core adds them, and the
 // applier removes them when it reaches their command. The mutex is held for whole
 // batches, but never during a callback.
-type pending struct {
+type proposalTable struct {
 	// commit is raft's commit index. It is atomic because Status reads it too.
 	commit atomic.Uint64
 
@@ -52,14 +52,14 @@ type pending struct {
 	minTerm uint64
 }
 
-func newPending() *pending { return &pending{byID: map[uint64]*Proposal{}} }
+func newProposalTable() *proposalTable { return &proposalTable{byID: map[uint64]*Proposal{}} }
 
 // assign registers ps as submitted to the leader of term. It assigns ids to the
 // proposals that no leader has, and returns ps without the proposals that were
 // completed meanwhile.
-func (p *pending) assign(ps []*Proposal, term uint64) []*Proposal {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (pt *proposalTable) assign(ps []*Proposal, term uint64) []*Proposal {
+	pt.mu.Lock()
+	defer pt.mu.Unlock()
 	live := ps
 	for i, q := range ps {
 		if q.completed {
@@ -74,35 +74,35 @@ func (p *pending) assign(ps []*Proposal, term uint64) []*Proposal {
 		if q.id != 0 {
 			continue
 		}
-		p.lastID++
-		q.id, q.term = p.lastID, term
-		if len(p.byID) == 0 {
-			p.minTerm = term
+		pt.lastID++
+		q.id, q.term = pt.lastID, term
+		if len(pt.byID) == 0 {
+			pt.minTerm = term
 		}
-		p.byID[q.id] = q
-		if p.nextDeadline.IsZero() || q.Deadline.Before(p.nextDeadline) {
-			p.nextDeadline = q.Deadline
+		pt.byID[q.id] = q
+		if pt.nextDeadline.IsZero() || q.Deadline.Before(pt.nextDeadline) {
+			pt.nextDeadline = q.Deadline
 		}
 	}
 	return live
 }
 
 // unassign undoes assign if the leader did not get ps.
-func (p *pending) unassign(ps []*Proposal) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (pt *proposalTable) unassign(ps []*Proposal) {
+	pt.mu.Lock()
+	defer pt.mu.Unlock()
 	for _, q := range ps {
 		if !q.resend {
-			delete(p.byID, q.id)
+			delete(pt.byID, q.id)
 			q.id = 0
 		}
 	}
 }
 
 // markForwarded records that ps were sent and are no longer in the queue.
-func (p *pending) markForwarded(ps []*Proposal) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (pt *proposalTable) markForwarded(ps []*Proposal) {
+	pt.mu.Lock()
+	defer pt.mu.Unlock()
 	for _, q := range ps {
 		q.resend = false
 	}
@@ -110,13 +110,13 @@ func (p *pending) markForwarded(ps []*Proposal) {
 
 // remove removes and returns the proposals with the given ids, with nil for each id
 // that is not pending.
-func (p *pending) remove(ids []uint64, into []*Proposal) []*Proposal {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (pt *proposalTable) remove(ids []uint64, into []*Proposal) []*Proposal {
+	pt.mu.Lock()
+	defer pt.mu.Unlock()
 	for _, id := range ids {
-		q := p.byID[id]
+		q := pt.byID[id]
 		if q != nil {
-			delete(p.byID, id)
+			delete(pt.byID, id)
 			q.completed = true
 		}
 		into = append(into, q)
@@ -126,16 +126,16 @@ func (p *pending) remove(ids []uint64, into []*Proposal) []*Proposal {
 
 // removeBelow removes and returns, in order, the proposals that were submitted in a
 // term below the given one. Their ids are cleared.
-func (p *pending) removeBelow(term uint64) []*Proposal {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.minTerm >= term {
+func (pt *proposalTable) removeBelow(term uint64) []*Proposal {
+	pt.mu.Lock()
+	defer pt.mu.Unlock()
+	if pt.minTerm >= term {
 		return nil
 	}
-	p.minTerm = term
-	out := p.collect(func(q *Proposal) bool { return q.term < term })
+	pt.minTerm = term
+	out := pt.collect(func(q *Proposal) bool { return q.term < term })
 	for _, q := range out {
-		delete(p.byID, q.id)
+		delete(pt.byID, q.id)
 		q.id, q.resend = 0, false
 	}
 	return out
@@ -143,12 +143,12 @@ func (p *pending) removeBelow(term uint64) []*Proposal {
 
 // removeSkipped removes and returns, in order, the proposals that were submitted in
 // a term up to the given one. Their outcome is unknown.
-func (p *pending) removeSkipped(term uint64) []*Proposal {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	out := p.collect(func(q *Proposal) bool { return q.term <= term })
+func (pt *proposalTable) removeSkipped(term uint64) []*Proposal {
+	pt.mu.Lock()
+	defer pt.mu.Unlock()
+	out := pt.collect(func(q *Proposal) bool { return q.term <= term })
 	for _, q := range out {
-		delete(p.byID, q.id)
+		delete(pt.byID, q.id)
 		q.completed = true
 	}
 	return out
@@ -156,10 +156,10 @@ func (p *pending) removeSkipped(term uint64) []*Proposal {
 
 // markResend marks the proposals that were submitted in term to be sent again. It
 // returns them in order and keeps them.
-func (p *pending) markResend(term uint64) []*Proposal {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	out := p.collect(func(q *Proposal) bool { return q.term == term })
+func (pt *proposalTable) markResend(term uint64) []*Proposal {
+	pt.mu.Lock()
+	defer pt.mu.Unlock()
+	out := pt.collect(func(q *Proposal) bool { return q.term == term })
 	for _, q := range out {
 		q.resend = true
 	}
@@ -167,18 +167,18 @@ func (p *pending) markResend(term uint64) []*Proposal {
 }
 
 // lastAssigned returns the last assigned id.
-func (p *pending) lastAssigned() uint64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.lastID
+func (pt *proposalTable) lastAssigned() uint64 {
+	pt.mu.Lock()
+	defer pt.mu.Unlock()
+	return pt.lastID
 }
 
 // hasUpTo reports whether the leader of term has a pending proposal with an id up
 // to maxID.
-func (p *pending) hasUpTo(maxID, term uint64) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for id, q := range p.byID {
+func (pt *proposalTable) hasUpTo(maxID, term uint64) bool {
+	pt.mu.Lock()
+	defer pt.mu.Unlock()
+	for id, q := range pt.byID {
 		if id <= maxID && q.term == term {
 			return true
 		}
@@ -187,11 +187,11 @@ func (p *pending) hasUpTo(maxID, term uint64) bool {
 }
 
 // largeSize returns the total size of the large commands.
-func (p *pending) largeSize() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (pt *proposalTable) largeSize() int {
+	pt.mu.Lock()
+	defer pt.mu.Unlock()
 	n := 0
-	for _, q := range p.byID {
+	for _, q := range pt.byID {
 		if isLarge(q.Data) {
 			n += len(q.Data)
 		}
@@ -200,39 +200,39 @@ func (p *pending) largeSize() int {
 }
 
 // removeExpired removes and returns the proposals whose deadline has passed.
-func (p *pending) removeExpired(now time.Time) []*Proposal {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.nextDeadline.IsZero() || p.nextDeadline.After(now) {
+func (pt *proposalTable) removeExpired(now time.Time) []*Proposal {
+	pt.mu.Lock()
+	defer pt.mu.Unlock()
+	if pt.nextDeadline.IsZero() || pt.nextDeadline.After(now) {
 		return nil
 	}
-	out := p.collect(func(q *Proposal) bool { return !q.Deadline.After(now) })
+	out := pt.collect(func(q *Proposal) bool { return !q.Deadline.After(now) })
 	for _, q := range out {
-		delete(p.byID, q.id)
+		delete(pt.byID, q.id)
 		q.completed = true
 	}
-	p.nextDeadline = time.Time{}
-	for _, q := range p.byID {
-		if p.nextDeadline.IsZero() || q.Deadline.Before(p.nextDeadline) {
-			p.nextDeadline = q.Deadline
+	pt.nextDeadline = time.Time{}
+	for _, q := range pt.byID {
+		if pt.nextDeadline.IsZero() || q.Deadline.Before(pt.nextDeadline) {
+			pt.nextDeadline = q.Deadline
 		}
 	}
 	return out
 }
 
 // empty reports whether no leader has a proposal of this node.
-func (p *pending) empty() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return len(p.byID) == 0
+func (pt *proposalTable) empty() bool {
+	pt.mu.Lock()
+	defer pt.mu.Unlock()
+	return len(pt.byID) == 0
 }
 
 // removeAll removes and returns all proposals, in order.
-func (p *pending) removeAll() []*Proposal {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	out := p.collect(func(*Proposal) bool { return true })
-	clear(p.byID)
+func (pt *proposalTable) removeAll() []*Proposal {
+	pt.mu.Lock()
+	defer pt.mu.Unlock()
+	out := pt.collect(func(*Proposal) bool { return true })
+	clear(pt.byID)
 	for _, q := range out {
 		q.completed = true
 	}
@@ -241,9 +241,9 @@ func (p *pending) removeAll() []*Proposal {
 
 // collect returns the matching proposals in order of their ids. The caller holds
 // the mutex.
-func (p *pending) collect(match func(*Proposal) bool) []*Proposal {
+func (pt *proposalTable) collect(match func(*Proposal) bool) []*Proposal {
 	var out []*Proposal
-	for _, q := range p.byID {
+	for _, q := range pt.byID {
 		if match(q) {
 			out = append(out, q)
 		}

@@ -13,7 +13,7 @@ import (
 // rising ids within a term, nothing is lost, and each proposal completes once.
 func TestPendingTwin(t *testing.T) {
 	for seed := range uint64(300) {
-		w := &pendingTwin{t: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 3)), p: newPending(), term: 1, answers: map[*Proposal]string{}}
+		w := &pendingTwin{t: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 3)), p: newProposalTable(), term: 1, answers: map[*Proposal]string{}}
 		for range 200 {
 			w.step()
 		}
@@ -30,7 +30,7 @@ type pendingTwin struct {
 	t         *testing.T
 	seed      uint64
 	rand      *rand.Rand
-	p         *pending
+	p         *proposalTable
 	c         core
 	term      uint64
 	now       time.Time
@@ -171,7 +171,7 @@ func (w *pendingTwin) fail(format string, args ...any) {
 // TestHand checks which proposals get an id from assign, and which ones assign
 // drops.
 func TestHand(t *testing.T) {
-	p := newPending()
+	p := newProposalTable()
 	qs := []*Proposal{{}, {completed: true}, {id: 7, term: 1, resend: true}, {completed: true, id: 8}, {}}
 	p.lastID = 20
 	live := p.assign(qs, 3)
@@ -191,7 +191,7 @@ func TestHand(t *testing.T) {
 }
 
 func TestTakeBelow(t *testing.T) {
-	p := newPending()
+	p := newProposalTable()
 	for term := uint64(1); term <= 3; term++ {
 		p.assign([]*Proposal{{}, {}}, term)
 	}

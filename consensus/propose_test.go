@@ -13,13 +13,13 @@ import (
 // accepts.
 func (h *handCore) accepts(from, term, nonce, before uint64, ids ...uint64) []uint64 {
 	h.t.Helper()
-	h.c.remote, h.c.remoteBytes = nil, 0
+	h.c.forwardedGroups, h.c.forwardedBytes = nil, 0
 	h.c.receiveForward(h.now, from, term, forwardOf(from, nonce, before, ids...))
-	if len(h.c.remote) == 0 {
+	if len(h.c.forwardedGroups) == 0 {
 		return nil
 	}
 	var r entryReader
-	if rest, err := r.decodeGroup(h.c.remote[0]); err != nil || len(rest) != 0 || r.groups[0].nonce != nonce {
+	if rest, err := r.decodeGroup(h.c.forwardedGroups[0]); err != nil || len(rest) != 0 || r.groups[0].nonce != nonce {
 		h.t.Fatalf("%v, %d bytes follow", err, len(rest))
 	}
 	for i, id := range r.ids {
@@ -69,20 +69,20 @@ func TestLeaderTakes(t *testing.T) {
 	}
 	// The leader rejects groups that exceed its limit or contain commands of
 	// another node. In the next term, it has no record of accepted ids.
-	h.c.remote = nil
+	h.c.forwardedGroups = nil
 	h.c.limits.PendingBytes = 30
 	h.c.receiveForward(h.now, 2, term, forwardOf(2, 1, 11, 12))
 	h.c.receiveForward(h.now, 2, term, forwardOf(2, 1, 12, 13, 14, 15, 16, 17, 18))
-	if len(h.c.remote) != 1 || h.c.lastAccepted[sender{2, 1}].id != 12 {
-		t.Errorf("beyond its limit it accepted %d groups, up to id %d", len(h.c.remote), h.c.lastAccepted[sender{2, 1}].id)
+	if len(h.c.forwardedGroups) != 1 || h.c.lastAccepted[sender{2, 1}].id != 12 {
+		t.Errorf("beyond its limit it accepted %d groups, up to id %d", len(h.c.forwardedGroups), h.c.lastAccepted[sender{2, 1}].id)
 	}
 	h.c.receiveForward(h.now, 3, term, forwardOf(2, 1, 0, 30))
-	if len(h.c.remote) > 1 {
+	if len(h.c.forwardedGroups) > 1 {
 		t.Error("it accepted another node's commands")
 	}
 	h.receive(peerMessage(raftpb.MsgHeartbeat, term+1, nil))
-	if len(h.c.remote) != 0 || h.c.remoteBytes != 0 || len(h.c.lastAccepted) != 0 {
-		t.Errorf("in the next term it still has %d groups and knows %d processes", len(h.c.remote), len(h.c.lastAccepted))
+	if len(h.c.forwardedGroups) != 0 || h.c.forwardedBytes != 0 || len(h.c.lastAccepted) != 0 {
+		t.Errorf("in the next term it still has %d groups and knows %d processes", len(h.c.forwardedGroups), len(h.c.lastAccepted))
 	}
 }
 
@@ -143,7 +143,7 @@ func TestNextEntry(t *testing.T) {
 		"a large one first":  {append(many(1, 5000), many(5, 1)...), groups(2, 10), 1, 0},
 		"large ones of both": {many(2, 5000), groups(2, 5000), 1, 0},
 	} {
-		c := &core{limits: Limits{EntryBytes: 1000}, queue: tc.queue, remote: tc.remote}
+		c := &core{limits: Limits{EntryBytes: 1000}, queue: tc.queue, forwardedGroups: tc.remote}
 		if n, g, size := c.nextEntry(); n != tc.n || g != tc.groups || size < 1 {
 			t.Errorf("%s: %d commands and %d groups, want %d and %d", name, n, g, tc.n, tc.groups)
 		}
@@ -155,7 +155,7 @@ func TestNextEntry(t *testing.T) {
 func TestRefusedProposal(t *testing.T) {
 	h := newHandCore(t).become("leader")
 	clock := 0
-	h.c.cfg.Wall = func() int64 { clock++; return 0 }
+	h.c.cfg.WallClock = func() int64 { clock++; return 0 }
 	h.c.raw.TransferLeader(2) // raft rejects proposals during a transfer
 	h.c.propose(h.now, []*Proposal{{Data: []byte("x"), Deadline: h.now.Add(time.Hour)}})
 	for range 10 {

@@ -92,9 +92,9 @@ func (q *queue[T]) len() int {
 	return len(q.items)
 }
 
-// received is input from a peer: messages, or forwarded commands if group is set.
+// peerInput is input from a peer: messages, or forwarded commands if group is set.
 // All input from a peer keeps its order.
-type received struct {
+type peerInput struct {
 	from  uint64
 	msgs  []*raftpb.Message
 	term  uint64
@@ -112,10 +112,10 @@ type appliedReport struct {
 type loopInput struct {
 	stored    [][]*raftpb.Message // raft's responses, released by the writer
 	applied   []appliedReport
-	messages  []received
+	messages  []peerInput
 	events    []func(*core, time.Time)
 	proposals []*Proposal
-	reads     []*read
+	reads     []*pendingRead
 }
 
 // inbox collects input for the loop.

@@ -27,7 +27,7 @@ func (a *applier) watchQuiet() {
 	}
 	q.running = true
 	q.begin = k.total
-	q.timer = time.AfterFunc(quietPeriod, func() { a.n.applies.put(applyJob{kind: callBetween, between: a.endPeriod}) })
+	q.timer = time.AfterFunc(quietPeriod, func() { a.n.applies.put(applyJob{kind: runCallback, callback: a.endPeriod}) })
 }
 
 // endPeriod begins a checkpoint at m if the period was quiet.

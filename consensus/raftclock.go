@@ -85,6 +85,6 @@ func (k *raftClock) popTicks(c *core) int {
 // that only raft's own clock matters.
 func (c *core) idle() bool {
 	return c.leader != raft.None && (c.role == raft.StateLeader || c.role == raft.StateFollower) &&
-		len(c.queue) == 0 && len(c.remote) == 0 && len(c.large) == 0 && !c.resend.gaveUp &&
+		len(c.queue) == 0 && len(c.forwardedGroups) == 0 && len(c.large) == 0 && !c.resend.failedProposal &&
 		len(c.reads.queued) == 0 && len(c.reads.inFlight) == 0 && c.pending.empty()
 }

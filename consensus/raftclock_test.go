@@ -210,7 +210,7 @@ func TestWhatCameIsHeardFirst(t *testing.T) {
 	sent := &voteCounter{}
 	s, err := OpenStepper(Config{
 		ID: 1, Nonce: 1, State: Bootstrap([]uint64{1, 2, 3}), Log: &memLog{}, Machine: newMachine(Meta{}),
-		Transport: sent, Wall: func() int64 { return 1 },
+		Transport: sent, WallClock: func() int64 { return 1 },
 	}, func() time.Time { return now })
 	if err != nil {
 		t.Fatal(err)
@@ -318,9 +318,9 @@ func TestBusyNodeTicks(t *testing.T) {
 			h.c.propose(h.now, []*Proposal{{Data: []byte("x"), Deadline: h.now.Add(time.Hour), Done: func(any, error) {}}})
 		},
 		"read": func(h *handCore) {
-			h.c.reads.add([]*read{{deadline: h.now.Add(time.Hour), done: func(error) {}}})
+			h.c.reads.add([]*pendingRead{{deadline: h.now.Add(time.Hour), done: func(error) {}}})
 		},
-		"lost forward": func(h *handCore) { h.c.resend.gaveUp = true },
+		"lost forward": func(h *handCore) { h.c.resend.failedProposal = true },
 	} {
 		h := newHandCore(t).become("follower")
 		h.sleep(h.c.cfg.heartbeat())

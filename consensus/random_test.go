@@ -35,13 +35,13 @@ func TestRandomFaults(t *testing.T) {
 	for i, seed := range seeds {
 		size := 3 + 2*(i%2)
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { (&chaos{t: t, seed: seed}).run(size) })
+			synctest.Test(t, func(t *testing.T) { (&randomRun{t: t, seed: seed}).run(size) })
 		})
 	}
 }
 
-// chaos is a single run of TestRandomFaults.
-type chaos struct {
+// randomRun is a single run of TestRandomFaults.
+type randomRun struct {
 	t    *testing.T
 	seed uint64
 	rand *rand.Rand
@@ -57,7 +57,7 @@ type chaos struct {
 	count    [3]atomic.Int64
 }
 
-func (x *chaos) run(size int) {
+func (x *randomRun) run(size int) {
 	x.rand = rand.New(rand.NewPCG(x.seed, 7))
 	x.running = map[uint64]*Node{}
 	x.stop = make(chan struct{})
@@ -89,18 +89,18 @@ func (x *chaos) run(size int) {
 
 // pause lets the nodes work for a random time. It does not wait for a particular
 // state.
-func (x *chaos) pause(from, to int64) {
+func (x *randomRun) pause(from, to int64) {
 	<-time.After(time.Duration(from+x.rand.Int64N(to-from)) * time.Millisecond)
 }
 
-func (x *chaos) node(id uint64) *Node {
+func (x *randomRun) node(id uint64) *Node {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return x.running[id]
 }
 
 // propose keeps several proposals of one node pending.
-func (x *chaos) propose(id uint64) {
+func (x *randomRun) propose(id uint64) {
 	r := rand.New(rand.NewPCG(x.seed, 100+id))
 	slots := make(chan struct{}, 40)
 	for i := 0; ; i++ {
@@ -138,7 +138,7 @@ func (x *chaos) propose(id uint64) {
 
 // read checks that when a read completes, its node has every command that was
 // acknowledged before the read began.
-func (x *chaos) read(id uint64) {
+func (x *randomRun) read(id uint64) {
 	done := make(chan error, 1)
 	for {
 		select {
@@ -172,7 +172,7 @@ func (x *chaos) read(id uint64) {
 }
 
 // fault injects a fault, or removes all faults.
-func (x *chaos) fault() {
+func (x *randomRun) fault() {
 	ids := x.c.ids
 	pick := func() uint64 { return ids[x.rand.IntN(len(ids))] }
 	a, b := pick(), pick()
@@ -208,7 +208,7 @@ func (x *chaos) fault() {
 }
 
 // restart crashes a node and starts it again, sometimes much later.
-func (x *chaos) restart(id uint64) {
+func (x *randomRun) restart(id uint64) {
 	x.mu.Lock()
 	delete(x.running, id)
 	x.mu.Unlock()
@@ -222,9 +222,9 @@ func (x *chaos) restart(id uint64) {
 	x.mu.Unlock()
 }
 
-func (x *chaos) heal() { x.c.net.heal() }
+func (x *randomRun) heal() { x.c.net.heal() }
 
-func (x *chaos) check() {
+func (x *randomRun) check() {
 	t := x.t
 	for _, id := range x.c.ids {
 		x.c.mustRetry(id, fmt.Sprintf("seed %d, last write", x.seed))

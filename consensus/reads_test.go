@@ -148,7 +148,7 @@ func TestReadRetry(t *testing.T) {
 // A request on a lost connection must not wait for the next retry, which may be seconds away.
 func TestReadRepeatedOnNewConnection(t *testing.T) {
 	h := newHandCore(t).become("follower")
-	h.c.reads.add([]*read{{deadline: h.now.Add(time.Hour), done: func(error) {}}})
+	h.c.reads.add([]*pendingRead{{deadline: h.now.Add(time.Hour), done: func(error) {}}})
 	h.run()
 	h.sent = nil
 	h.c.peerUp(h.now, 2)
@@ -231,7 +231,7 @@ func TestConfirmedReadExpires(t *testing.T) {
 		f := c.followers()[0]
 		gate := make(chan struct{})
 		h := c.hosts[f]
-		h.machine.with(func() { h.machine.applyGate = gate })
+		h.machine.with(func() { h.machine.resumeApply = gate })
 		c.must(l, "x")
 		begin := time.Now()
 		if err := get(t, "read", c.read(f, 100*time.Millisecond)); err != ErrDeadline {
@@ -240,7 +240,7 @@ func TestConfirmedReadExpires(t *testing.T) {
 		if d := time.Since(begin); d > patience/4 {
 			t.Errorf("it took %v", d)
 		}
-		h.machine.with(func() { h.machine.applyGate = nil })
+		h.machine.with(func() { h.machine.resumeApply = nil })
 		close(gate)
 		if err := get(t, "read", c.read(f, patience)); err != nil {
 			t.Error(err)
@@ -286,7 +286,7 @@ func TestReadsThroughElections(t *testing.T) {
 
 func TestUnansweredRequestsAreBounded(t *testing.T) {
 	h := newHandCore(t).become("follower")
-	h.c.reads.add([]*read{{deadline: h.now.Add(time.Hour)}})
+	h.c.reads.add([]*pendingRead{{deadline: h.now.Add(time.Hour)}})
 	for range 2 * maxRequests {
 		h.c.peerUp(h.now, 2) // repeats the request
 		h.run()

@@ -24,7 +24,7 @@ func (n *Node) Repair(ctx context.Context, rewrite func(Meta) func() error) erro
 	// Raft may read the entries until it knows that they are applied.
 	err = n.await(ctx, func() bool {
 		first, err := n.storage.FirstIndex()
-		return n.storage.done.Load() >= m.Index || err == nil && first > m.Index
+		return n.storage.raftApplied.Load() >= m.Index || err == nil && first > m.Index
 	})
 	if err != nil {
 		return err
@@ -40,17 +40,17 @@ func (n *Node) Repair(ctx context.Context, rewrite func(Meta) func() error) erro
 // rewrite makes a checkpoint with capture, in the place of the checkpointer.
 func (n *Node) rewrite(ctx context.Context, capture func(Meta) func() error) (Meta, error) {
 	k := n.checkpoints
-	if _, err := receive(ctx, n, k.idle); err != nil {
+	if _, err := receiveOrStop(ctx, n, k.idle); err != nil {
 		return Meta{}, err
 	}
 	defer func() { k.idle <- struct{}{} }()
 	captured := make(chan checkpointJob, 1)
-	n.applies.put(applyJob{kind: callBetween, between: func(m Meta) {
+	n.applies.put(applyJob{kind: runCallback, callback: func(m Meta) {
 		m.ConfState = n.storage.confState()
 		captured <- checkpointJob{meta: m, commit: capture(m)}
 	}})
 	// A capture must be written, so only the end of the node ends this wait.
-	j, err := receive(context.WithoutCancel(ctx), n, captured)
+	j, err := receiveOrStop(context.WithoutCancel(ctx), n, captured)
 	if err == nil {
 		err = j.commit()
 	}
@@ -61,9 +61,9 @@ func (n *Node) rewrite(ctx context.Context, capture func(Meta) func() error) (Me
 	return j.meta, nil
 }
 
-// receive waits for a value from c. It returns ErrStopped, the error that made n fail, or
+// receiveOrStop waits for a value from c. It returns ErrStopped, the error that made n fail, or
 // the context's error if one of them comes first.
-func receive[T any](ctx context.Context, n *Node, c <-chan T) (v T, err error) {
+func receiveOrStop[T any](ctx context.Context, n *Node, c <-chan T) (v T, err error) {
 	select {
 	case v = <-c:
 		return v, nil
@@ -82,7 +82,7 @@ func (n *Node) await(ctx context.Context, done func() bool) error {
 	ticker := time.NewTicker(n.cfg.Tick)
 	defer ticker.Stop()
 	for !done() {
-		if _, err := receive(ctx, n, ticker.C); err != nil {
+		if _, err := receiveOrStop(ctx, n, ticker.C); err != nil {
 			return err
 		}
 	}
@@ -96,25 +96,25 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 	if err == nil || err == raft.ErrCompacted || err == raft.ErrUnavailable {
 		return entries, err
 	}
-	if lo > s.done.Load() {
-		panic(unreadable{err})
+	if lo > s.raftApplied.Load() {
+		panic(unreadablePanic{err})
 	}
-	s.unreadable = max(s.unreadable, lo)
+	s.unreadableIndex = max(s.unreadableIndex, lo)
 	if s.onDamage != nil {
 		s.onDamage(err)
 	}
 	return nil, raft.ErrCompacted
 }
 
-// unreadable is the panic with which storage ends a call of raft that needs entries which
+// unreadablePanic is the panic with which storage ends a call of raft that needs entries which
 // are neither applied nor readable. Raft has no error for that.
-type unreadable struct{ err error }
+type unreadablePanic struct{ err error }
 
 // failIfUnreadable makes the node fail after a panic with unreadable. It must be deferred.
 func (n *Node) failIfUnreadable() {
 	switch r := recover().(type) {
 	case nil:
-	case unreadable:
+	case unreadablePanic:
 		n.fail(fmt.Errorf("the log can't be read: %w", r.err))
 	default:
 		panic(r)

@@ -44,7 +44,7 @@ func TestRepairForFollower(t *testing.T) {
 	c.converge(command)
 	leader := c.hosts[c.leader()]
 	damaged := leader.node.Applied()
-	poll.Until(t, "raft knows what is applied", func() bool { return leader.node.storage.done.Load() >= damaged })
+	poll.Until(t, "raft knows what is applied", func() bool { return leader.node.storage.raftApplied.Load() >= damaged })
 	upTo[leader.id].Store(damaged)
 	c.start(behind)
 	poll.Until(t, "the leader tries again", func() bool { return reports.Load() >= 3 })
@@ -87,8 +87,8 @@ func TestQuietCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var checkpoints atomic.Int64
 		cfg := Config{
-			ID: 1, State: Bootstrap([]uint64{1}), Log: &memLog{}, Transport: wire{newNetwork(1), 1}, Tick: time.Second,
-			Wall: func() int64 { return 1 }, Hooks: Hooks{Checkpoint: func(time.Duration, error) { checkpoints.Add(1) }},
+			ID: 1, State: Bootstrap([]uint64{1}), Log: &memLog{}, Transport: nodeTransport{newNetwork(1), 1}, Tick: time.Second,
+			WallClock: func() int64 { return 1 }, Hooks: Hooks{Checkpoint: func(time.Duration, error) { checkpoints.Add(1) }},
 		}
 		var lowOnSpace atomic.Bool
 		cfg.Hooks.LowOnSpace = lowOnSpace.Load

@@ -22,7 +22,7 @@ var update = flag.Bool("update", false, "rewrite the output in the scripts of te
 func TestElectionScripts(t *testing.T) {
 	// Raft draws its election timeouts from this source. With zeros, all are the shortest.
 	random := rand.Reader
-	rand.Reader = zeros{}
+	rand.Reader = zeroReader{}
 	defer func() { rand.Reader = random }()
 
 	paths, err := filepath.Glob("testdata/elections/*.txt")
@@ -47,9 +47,9 @@ func TestElectionScripts(t *testing.T) {
 	}
 }
 
-type zeros struct{}
+type zeroReader struct{}
 
-func (zeros) Read(p []byte) (int, error) {
+func (zeroReader) Read(p []byte) (int, error) {
 	clear(p)
 	return len(p), nil
 }
@@ -244,16 +244,16 @@ func describeState(c *core) string {
 		role = fmt.Sprint("follower of ", c.leader)
 	}
 	parts := []string{fmt.Sprint(role, " in term ", c.term)}
-	if !c.election.next.IsZero() {
+	if !c.earlyCampaign.next.IsZero() {
 		parts = append(parts, "campaign planned")
 	}
-	if c.ballot.isOpen(c) {
-		parts = append(parts, fmt.Sprint("ballot open for ", c.ballot.candidate))
-		if c.ballot.doubtful {
+	if c.campaignHold.isActive(c) {
+		parts = append(parts, fmt.Sprint("ballot open for ", c.campaignHold.candidate))
+		if c.campaignHold.lacksMajority {
 			parts = append(parts, "doubtful")
 		}
 	}
-	if c.tie.yields(c) {
+	if c.tieBreaker.yields(c) {
 		parts = append(parts, "yields")
 	}
 	return strings.Join(parts, ", ")

@@ -44,22 +44,22 @@ func (c *core) cannotStore(m *raftpb.Message) bool {
 // forgotten after this many seconds.
 const latencyMemory = 30
 
-// slowDiskGuard transfers leadership if other voters have provably faster disks. A node
+// slowDiskDetector transfers leadership if other voters have provably faster disks. A node
 // applies only what it has stored, so a leader with a stalled disk can't respond to its
 // clients. But if all disks are slow, an election only adds an outage. Owned by the core.
-type slowDiskGuard struct {
+type slowDiskDetector struct {
 	// slowest is the highest recent commit latency, as of lastCommit.
 	slowest    time.Duration
 	lastCommit time.Time
 	// lastProposed is the proposal time of the last committed entry.
 	lastProposed time.Time
-	// outrunSince is when the followers were first seen to have committed an entry that
+	// aheadSince is when the followers were first seen to have committed an entry that
 	// this node has not stored, or the time of the last transfer. It counts only if it is
 	// within the current write.
-	outrunSince time.Time
+	aheadSince time.Time
 }
 
-func (s *slowDiskGuard) recordCommit(now time.Time, latency time.Duration) {
+func (s *slowDiskDetector) recordCommit(now time.Time, latency time.Duration) {
 	faded := s.slowest - now.Sub(s.lastCommit)/latencyMemory
 	s.slowest = min(max(latency, faded), HungAfter/2)
 	s.lastCommit = now
@@ -67,7 +67,7 @@ func (s *slowDiskGuard) recordCommit(now time.Time, latency time.Duration) {
 }
 
 // lastLatency returns the time that the last commit took.
-func (s *slowDiskGuard) lastLatency() time.Duration { return s.lastCommit.Sub(s.lastProposed) }
+func (s *slowDiskDetector) lastLatency() time.Duration { return s.lastCommit.Sub(s.lastProposed) }
 
 // commitsAreSlow reports whether this leader's last commit took an election timeout or longer.
 func (c *core) commitsAreSlow() bool { return c.slowDisk.lastLatency() >= c.cfg.electionTimeout() }
@@ -78,29 +78,29 @@ func (c *core) commitsAreSlow() bool { return c.slowDisk.lastLatency() >= c.cfg.
 //
 // Shared storage may slow down the leader a moment before the others. So they must also
 // have committed an entry that was proposed an election timeout into the write.
-func (s *slowDiskGuard) check(c *core) {
+func (s *slowDiskDetector) check(c *core) {
 	began := c.driver.writeStarted()
-	if c.role != raft.StateLeader || began.IsZero() || !c.isOutrun() {
+	if c.role != raft.StateLeader || began.IsZero() || !c.followersAreAhead() {
 		return
 	}
-	if s.outrunSince.Before(began) {
-		s.outrunSince = c.now
+	if s.aheadSince.Before(began) {
+		s.aheadSince = c.now
 	}
 	stalled := c.now.Sub(began)
-	if c.now.Sub(s.outrunSince) < c.cfg.electionTimeout() || stalled < 2*s.slowest {
+	if c.now.Sub(s.aheadSince) < c.cfg.electionTimeout() || stalled < 2*s.slowest {
 		return
 	}
 	if s.lastProposed.Sub(began) < c.cfg.electionTimeout() {
 		c.probeDisks()
 		return
 	}
-	s.outrunSince = c.now
+	s.aheadSince = c.now
 	to := c.transfer()
 	c.log.Warn("the disk stalls: transferring leadership", "stalled", stalled, "to", to)
 }
 
-// isOutrun reports whether an entry is committed that this leader has not stored.
-func (c *core) isOutrun() bool { return c.pending.commit.Load() > c.storedBy(c.cfg.ID) }
+// followersAreAhead reports whether an entry is committed that this leader has not stored.
+func (c *core) followersAreAhead() bool { return c.pending.commit.Load() > c.storedBy(c.cfg.ID) }
 
 // probeDisks proposes an empty entry, unless the followers already have one to store.
 func (c *core) probeDisks() {

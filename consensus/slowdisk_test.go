@@ -162,7 +162,7 @@ func TestBallotEnds(t *testing.T) {
 	for name, end := range map[string]func(*handCore){
 		"disconnect": func(h *handCore) { h.c.peerDown(h.now, 2, false) },
 		"campaign":   func(h *handCore) { h.receive(peerMessage(raftpb.MsgPreVote, handTerm+2, upToDate)) },
-		"silence":    func(h *handCore) { h.tick(ballotTimeouts * h.c.cfg.ElectionTicks) },
+		"silence":    func(h *handCore) { h.tick(campaignHoldTimeouts * h.c.cfg.ElectionTicks) },
 	} {
 		voter := newHandCore(t)
 		voter.receive(peerMessage(raftpb.MsgVote, handTerm+1, upToDate))

@@ -132,9 +132,9 @@ type checkpointer struct {
 	offset    int64              // see checkpointOffset
 	lastIndex uint64             // index of the last checkpoint that was begun
 	idle      chan struct{}      // has one token while no checkpoint is running
-	// regular is the last checkpoint that was made because of bytes, not by
+	// lastRegular is the last checkpoint that was made because of bytes, not by
 	// request. Owned by run.
-	regular Meta
+	lastRegular Meta
 }
 
 type checkpointJob struct {
@@ -144,19 +144,19 @@ type checkpointJob struct {
 }
 
 func newCheckpointer(n *Node) *checkpointer {
-	k := &checkpointer{n: n, jobs: make(chan checkpointJob, 1), lastIndex: n.cfg.State.Index, idle: make(chan struct{}, 1), regular: n.cfg.State}
+	k := &checkpointer{n: n, jobs: make(chan checkpointJob, 1), lastIndex: n.cfg.State.Index, idle: make(chan struct{}, 1), lastRegular: n.cfg.State}
 	k.idle <- struct{}{}
 	k.updateOffset()
-	if n.cfg.Log.Size() > longLog*n.cfg.CheckpointBytes {
+	if n.cfg.Log.Size() > longLogFactor*n.cfg.CheckpointBytes {
 		k.bytes += n.cfg.CheckpointBytes
 	}
 	return k
 }
 
-// longLog is the size of a log, in units of Config.CheckpointBytes, above which a start
+// longLogFactor is the size of a log, in units of Config.CheckpointBytes, above which a start
 // makes a regular checkpoint due. A start does not apply and count the entries that its
 // checkpoint covers. So the log of a node that is restarted often would never be compacted.
-const longLog = 3
+const longLogFactor = 3
 
 // updateOffset adapts offset to the current voters.
 func (k *checkpointer) updateOffset() {
@@ -279,9 +279,9 @@ func (k *checkpointer) commit(j checkpointJob) bool {
 	if j.requested {
 		return true
 	}
-	before := k.regular
-	k.regular = j.meta
-	if newest.Index > j.meta.Index || before.Index > k.n.storage.done.Load() {
+	before := k.lastRegular
+	k.lastRegular = j.meta
+	if newest.Index > j.meta.Index || before.Index > k.n.storage.raftApplied.Load() {
 		// Either a snapshot was installed meanwhile, or raft does not know yet that
 		// the entries are applied, and may read them.
 		return true
@@ -302,7 +302,7 @@ func (n *Node) CheckpointNow(ctx context.Context) (Meta, error) {
 	err := n.await(ctx, func() (done bool) {
 		done, damage = n.storage.covers(index)
 		if !done && damage == nil {
-			n.applies.put(applyJob{kind: beginCheckpoint, checkpoint: index})
+			n.applies.put(applyJob{kind: beginCheckpoint, checkpointIndex: index})
 		}
 		return done || damage != nil
 	})

@@ -387,7 +387,7 @@ func TestOneCheckpointAtATime(t *testing.T) {
 		c := prepareCluster(t, 1, 1, frequentCheckpoints)
 		h := c.hosts[1]
 		gate := make(chan struct{})
-		h.machine.gate = gate
+		h.machine.resumeCheckpoint = gate
 		c.start(1)
 		for i := range 40 {
 			c.must(1, fmt.Sprint(i))
@@ -395,7 +395,7 @@ func TestOneCheckpointAtATime(t *testing.T) {
 		if base := h.log.state().base; base != 1 {
 			t.Errorf("the log was compacted to %d before a checkpoint was durable", base)
 		}
-		h.machine.with(func() { h.machine.gate = nil })
+		h.machine.with(func() { h.machine.resumeCheckpoint = nil })
 		close(gate)
 		c.must(1, "next")
 		poll.Until(t, "two checkpoints", func() bool { return h.log.state().base > 1 || c.propose(1, "more", patience) == nil })

@@ -41,9 +41,9 @@ type MemberStatus struct {
 	Silent time.Duration
 }
 
-// progress is the state of the members as known to the leader of term. It is
+// clusterProgress is the state of the members as known to the leader of term. It is
 // immutable.
-type progress struct {
+type clusterProgress struct {
 	term    uint64
 	at      time.Time
 	members map[uint64]memberProgress
@@ -96,7 +96,7 @@ func (n *Node) Status() Status {
 	}
 	p := n.progress.Load()
 	if l.role != raft.StateLeader || l.term != p.term {
-		p = &progress{}
+		p = &clusterProgress{}
 	}
 	s.Uncommitted = p.uncommitted
 	voters := n.storage.voters()
@@ -106,7 +106,7 @@ func (n *Node) Status() Status {
 	return s
 }
 
-func (n *Node) memberStatus(id uint64, voter bool, p *progress) MemberStatus {
+func (n *Node) memberStatus(id uint64, voter bool, p *clusterProgress) MemberStatus {
 	self := id == n.cfg.ID
 	m := MemberStatus{ID: id, Voter: voter, Connected: self || n.cfg.Transport.Connected(id)}
 	if of, ok := p.members[id]; ok {
@@ -145,7 +145,7 @@ func (n *Node) publishProgressNow() {
 	if c.role != raft.StateLeader {
 		return
 	}
-	p := &progress{term: c.term, at: c.now, members: map[uint64]memberProgress{}}
+	p := &clusterProgress{term: c.term, at: c.now, members: map[uint64]memberProgress{}}
 	c.raw.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		p.members[id] = memberProgress{match: pr.Match, lastResponse: c.lastResponse[id]}
 	})

@@ -39,16 +39,16 @@ func OpenStepper(cfg Config, now func() time.Time) (*Stepper, error) {
 	return s, nil
 }
 
-// Work reports which steps have something to do.
-type Work struct{ Loop, Write, Apply, Read, Checkpoint bool }
+// PendingSteps reports which steps have something to do.
+type PendingSteps struct{ Loop, Write, Apply, Read, Checkpoint bool }
 
-// Work returns the steps that have something to do. Every call to a method of Node
+// PendingSteps returns the steps that have something to do. Every call to a method of Node
 // or Stepper may change them.
-func (s *Stepper) Work() Work {
+func (s *Stepper) PendingSteps() PendingSteps {
 	if s.Err() != nil {
-		return Work{}
+		return PendingSteps{}
 	}
-	return Work{
+	return PendingSteps{
 		Loop:       len(s.inbox.signal) > 0,
 		Write:      s.writing == nil && s.writes.len() > 0,
 		Apply:      len(s.jobs) > 0 || s.applies.len() > 0,
@@ -158,21 +158,21 @@ func (s *Stepper) Stop() error {
 	return s.Node.Stop()
 }
 
-// Held contains the current use of the resources that Limits bounds, directly or
+// ResourceUse contains the current use of the resources that Limits bounds, directly or
 // indirectly.
-type Held struct {
+type ResourceUse struct {
 	Proposals, Reads int
 	ProposalBytes    int64
-	RemoteBytes      int64 // forwarded by other nodes, not yet in an entry
+	ForwardedBytes   int64 // forwarded by other nodes, not yet in an entry
 	Uncommitted      uint64
 	Writes, Applies  int // messages queued for the writer and the applier
 }
 
-// Held returns the current amounts.
-func (s *Stepper) Held() Held {
-	h := Held{
+// ResourceUse returns the current amounts.
+func (s *Stepper) ResourceUse() ResourceUse {
+	h := ResourceUse{
 		Proposals: int(s.pendingProposals.Load()), Reads: int(s.pendingReads.Load()), ProposalBytes: s.pendingBytes.Load(),
-		RemoteBytes: s.core.remoteBytes, Writes: s.writes.len(), Applies: len(s.jobs) + s.applies.len(),
+		ForwardedBytes: s.core.forwardedBytes, Writes: s.writes.len(), Applies: len(s.jobs) + s.applies.len(),
 	}
 	if s.core.role == raft.StateLeader {
 		h.Uncommitted = s.core.lastIndex - min(s.core.pending.commit.Load(), s.core.lastIndex)

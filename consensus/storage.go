@@ -15,25 +15,25 @@ import (
 type storage struct {
 	Log
 
-	// done is the last index that raft knows to be applied.
-	done atomic.Uint64
+	// raftApplied is the last index that raft knows to be applied.
+	raftApplied atomic.Uint64
 
 	// members are the applied members; never nil.
 	members atomic.Pointer[membership]
 	// checkpointNeeded is set when raft requested a snapshot that the last
 	// checkpoint can't provide. Owned by the loop.
 	checkpointNeeded bool
-	// unreadable is the highest index from which entries could not be read for a
+	// unreadableIndex is the highest index from which entries could not be read for a
 	// follower, or 0. Owned by the loop.
-	unreadable uint64
-	onDamage   func(error) // Hooks.Damage
+	unreadableIndex uint64
+	onDamage        func(error) // Hooks.Damage
 
 	mu         sync.Mutex
 	checkpoint Meta // the last durable one
 	initial    Meta // the state at startup
-	// kept is the index after which entries are kept for receivers of snapshots, or
+	// keptAfter is the index after which entries are kept for receivers of snapshots, or
 	// 0; see keepFrom.
-	kept uint64
+	keptAfter uint64
 	// damage is the error of the last checkpoint if that wraps ErrDamaged, or nil.
 	damage error
 }
@@ -80,7 +80,7 @@ func newStorage(log Log, state Meta) (*storage, error) {
 		}
 	}
 	s := &storage{Log: log, checkpoint: state, initial: state}
-	s.done.Store(state.Index)
+	s.raftApplied.Store(state.Index)
 	s.setMembers(state.Index, state.ConfState)
 	return s, nil
 }
@@ -107,7 +107,7 @@ func (s *storage) Snapshot() (*raftpb.Snapshot, error) {
 		s.checkpointNeeded = true
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
-	if s.checkpoint.Index < s.unreadable {
+	if s.checkpoint.Index < s.unreadableIndex {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	s.keepFrom(s.checkpoint.Index)
@@ -185,8 +185,8 @@ func (s *storage) voters() map[uint64]bool {
 // keepFrom keeps the entries after index for the receiver of a snapshot. The caller
 // holds mu.
 func (s *storage) keepFrom(index uint64) {
-	if s.kept == 0 || index < s.kept {
-		s.kept = index
+	if s.keptAfter == 0 || index < s.keptAfter {
+		s.keptAfter = index
 	}
 }
 
@@ -194,10 +194,10 @@ func (s *storage) keepFrom(index uint64) {
 // does not exceed limit.
 func (s *storage) compact(index, term uint64, limit int64) error {
 	s.mu.Lock()
-	if s.kept != 0 && s.Size() > limit {
-		s.kept = 0
+	if s.keptAfter != 0 && s.Size() > limit {
+		s.keptAfter = 0
 	}
-	kept := s.kept
+	kept := s.keptAfter
 	s.mu.Unlock()
 	if kept != 0 && kept < index {
 		// An error means that a snapshot has replaced the log of a former leader.
@@ -214,8 +214,8 @@ func (c *core) releaseLog() {
 	s := c.storage
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	before := s.kept
-	s.kept = 0
+	before := s.keptAfter
+	s.keptAfter = 0
 	if before == 0 || c.role != raft.StateLeader {
 		clear(c.catchingUp)
 		return

@@ -138,14 +138,14 @@ func TestNewStorageOnABlindLog(t *testing.T) {
 // TestConfig checks which configurations Open rejects.
 func TestConfig(t *testing.T) {
 	good := func() Config {
-		return Config{ID: 1, State: Bootstrap([]uint64{1}), Log: &memLog{}, Machine: newMachine(Meta{}), Transport: wire{}, Wall: func() int64 { return 0 }}
+		return Config{ID: 1, State: Bootstrap([]uint64{1}), Log: &memLog{}, Machine: newMachine(Meta{}), Transport: nodeTransport{}, WallClock: func() int64 { return 0 }}
 	}
 	for name, spoil := range map[string]func(*Config){
 		"no id":           func(c *Config) { c.ID = 0 },
 		"no log":          func(c *Config) { c.Log = nil },
 		"no machine":      func(c *Config) { c.Machine = nil },
 		"no transport":    func(c *Config) { c.Transport = nil },
-		"no clock":        func(c *Config) { c.Wall = nil },
+		"no clock":        func(c *Config) { c.WallClock = nil },
 		"no voters":       func(c *Config) { c.State.ConfState = nil },
 		"no index":        func(c *Config) { c.State.Index = 0 },
 		"a voter twice":   func(c *Config) { c.State = Bootstrap([]uint64{1, 1}) },

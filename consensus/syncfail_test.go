@@ -82,7 +82,7 @@ func proposeUntilFailure(log *wal.Log, failed func() bool) (acked []string, err 
 	defer w.close()
 	defer log.Close()
 	m := newMachine(Bootstrap([]uint64{1}))
-	node, err := Open(Config{ID: 1, Nonce: 1, State: m.meta(), Log: log, Machine: m, Transport: wire{w, 1}, Wall: func() int64 { return 1 }})
+	node, err := Open(Config{ID: 1, Nonce: 1, State: m.meta(), Log: log, Machine: m, Transport: nodeTransport{w, 1}, WallClock: func() int64 { return 1 }})
 	if err != nil {
 		return nil, err
 	}

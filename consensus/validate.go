@@ -48,7 +48,7 @@ func invalid(format string, args ...any) error {
 
 // check returns nil if m, from an authenticated peer, may be passed to raft.
 // Otherwise, it returns errStale or an error that wraps ErrInvalidMessage,
-// ErrLostEntries or ErrOtherHistory.
+// ErrMissingEntries or ErrLogsDiverged.
 func (p *peerChecks) check(c *core, from uint64, m *raftpb.Message) error {
 	switch {
 	case m.GetFrom() != from:
@@ -90,7 +90,7 @@ func (p *peerChecks) check(c *core, from uint64, m *raftpb.Message) error {
 		if len(m.GetEntries()) != 1 || m.GetTerm() == 0 {
 			return invalid("malformed read response")
 		}
-		if from != c.leader && !isFromWitness(m) {
+		if from != c.leader && !isTermAck(m) {
 			return errStale
 		}
 		return nil
@@ -147,19 +147,19 @@ func (p *peerChecks) checkAppend(c *core, m *raftpb.Message) error {
 			return err
 		}
 	}
-	return checkHistory(c, m)
+	return checkLogsAgree(c, m)
 }
 
-// checkHistory checks that the entries applied here are in the leader's log, since
+// checkLogsAgree checks that the entries applied here are in the leader's log, since
 // a leader has every entry that was ever committed. Raft relies on this: it skips
 // the entries of an append below its commit index, and acknowledges them.
-func checkHistory(c *core, m *raftpb.Message) error {
+func checkLogsAgree(c *core, m *raftpb.Message) error {
 	if m.GetTerm() < c.term {
 		return nil // raft ignores it
 	}
 	err := checkApplied(c, m, m.GetIndex(), m.GetLogTerm())
 	for _, e := range m.GetEntries() {
-		if err != nil || e.GetIndex() > c.storage.done.Load() {
+		if err != nil || e.GetIndex() > c.storage.raftApplied.Load() {
 			break
 		}
 		err = checkApplied(c, m, e.GetIndex(), e.GetTerm())
@@ -171,7 +171,7 @@ func checkHistory(c *core, m *raftpb.Message) error {
 // here. It ignores entries that are not applied yet, since they may still be on
 // their way to the disk.
 func checkApplied(c *core, m *raftpb.Message, index, term uint64) error {
-	if index > c.storage.done.Load() {
+	if index > c.storage.raftApplied.Load() {
 		return nil
 	}
 	own, err := c.storage.Term(index)
@@ -179,7 +179,7 @@ func checkApplied(c *core, m *raftpb.Message, index, term uint64) error {
 		return nil // err: the log does not go back that far
 	}
 	return fmt.Errorf("%w: entry %d has term %d here, where it is committed, but term %d on the leader, node %d",
-		ErrOtherHistory, index, own, term, m.GetFrom())
+		ErrLogsDiverged, index, own, term, m.GetFrom())
 }
 
 // checkEntry checks that the applier can decode the membership change in e, if
@@ -221,7 +221,7 @@ func (p *peerChecks) checkHeartbeat(c *core, m *raftpb.Message) error {
 		c.syncLastIndex()
 	}
 	if m.GetTerm() >= c.term && m.GetCommit() > c.lastIndex {
-		return fmt.Errorf("%w: node %d has its acknowledgement of index %d, but the log ends at %d", ErrLostEntries, m.GetFrom(), m.GetCommit(), c.lastIndex)
+		return fmt.Errorf("%w: node %d has its acknowledgement of index %d, but the log ends at %d", ErrMissingEntries, m.GetFrom(), m.GetCommit(), c.lastIndex)
 	}
 	return noEntries(m)
 }

@@ -62,7 +62,7 @@ func TestPeerChecks(t *testing.T) {
 		{"heartbeat of an old term", "follower", peerMessage(raftpb.MsgHeartbeat, term-1, func(m *message) { m.Commit = new(uint64(99)) }), nil},
 		{"heartbeat without a term", "follower", peerMessage(raftpb.MsgHeartbeat, 0, nil), ErrInvalidMessage},
 		{"heartbeat beyond the log", "follower",
-			peerMessage(raftpb.MsgHeartbeat, term, func(m *message) { m.Commit = new(uint64(handLast + 1)) }), ErrLostEntries},
+			peerMessage(raftpb.MsgHeartbeat, term, func(m *message) { m.Commit = new(uint64(handLast + 1)) }), ErrMissingEntries},
 		{"heartbeat with a short position", "follower", peerMessage(raftpb.MsgHeartbeat, term, func(m *message) { m.Context = []byte{1} }), ErrInvalidMessage},
 		{"heartbeat with entries", "follower", peerMessage(raftpb.MsgHeartbeat, term, func(m *message) { m.Entries = []*raftpb.Entry{{}} }), ErrInvalidMessage},
 		{"heartbeat to the leader of its term", "leader", peerMessage(raftpb.MsgHeartbeat, led, nil), ErrInvalidMessage},
@@ -128,11 +128,11 @@ func TestPeerChecks(t *testing.T) {
 			m.Index = new(uint64(3))
 			m.LogTerm = new(uint64(2))
 			m.Entries = []*raftpb.Entry{entry(4, term-1)}
-		}), ErrOtherHistory},
+		}), ErrLogsDiverged},
 		{"append after another entry than the applied one", "follower", peerMessage(raftpb.MsgApp, term, func(m *message) {
 			m.Index = new(uint64(4))
 			m.LogTerm = new(uint64(term - 1))
-		}), ErrOtherHistory},
+		}), ErrLogsDiverged},
 		{"the same of an old term", "follower", peerMessage(raftpb.MsgApp, term-1, func(m *message) {
 			m.Index = new(uint64(4))
 			m.LogTerm = new(uint64(term - 1))
@@ -212,7 +212,7 @@ func TestPeerChecks(t *testing.T) {
 			}
 			h.receive(tc.m)
 			h.tick(50)
-			for _, end := range []error{ErrLostEntries, ErrOtherHistory} {
+			for _, end := range []error{ErrMissingEntries, ErrLogsDiverged} {
 				if errors.Is(tc.want, end) != errors.Is(h.fatal, end) {
 					t.Errorf("the node failed with %v", h.fatal)
 				}
@@ -295,7 +295,7 @@ func TestOneBatch(t *testing.T) {
 	beyond := peerMessage(raftpb.MsgHeartbeat, handTerm+1, func(m *raftpb.Message) { m.Commit = new(uint64(handLast)) })
 	h := newHandCore(t).become("follower")
 	h.receive(cut, beyond)
-	if !errors.Is(h.fatal, ErrLostEntries) {
+	if !errors.Is(h.fatal, ErrMissingEntries) {
 		t.Errorf("a commit index beyond a log that was just cut: %v", h.fatal)
 	}
 
@@ -441,7 +441,7 @@ func randomPeer(t *testing.T, seed uint64) {
 			h.tick(r.IntN(60))
 		case 1:
 			h.c.propose(h.now, []*Proposal{{Data: []byte("x"), Deadline: h.now.Add(time.Hour), Done: func(any, error) {}}})
-			h.c.reads.add([]*read{{deadline: h.now.Add(time.Hour), done: func(error) {}}})
+			h.c.reads.add([]*pendingRead{{deadline: h.now.Add(time.Hour), done: func(error) {}}})
 			h.run()
 		case 2:
 			h.c.receiveForward(h.now, 2, h.c.term, testGroup{2, 1, []uint64{uint64(r.IntN(9) + 1)}, []string{"f"}}.append([]byte{0}))

@@ -14,7 +14,7 @@ import (
 func newWriter(t *testing.T, log *memLog) *writer {
 	w := newNetwork(1)
 	t.Cleanup(w.close)
-	n := &Node{cfg: Config{ID: 1, Log: log, Transport: wire{w, 1}}, now: time.Now, failed: make(chan struct{}), stopping: make(chan struct{})}
+	n := &Node{cfg: Config{ID: 1, Log: log, Transport: nodeTransport{w, 1}}, now: time.Now, failed: make(chan struct{}), stopping: make(chan struct{})}
 	if err := n.cfg.prepareForWriter(); err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +26,7 @@ func newWriter(t *testing.T, log *memLog) *writer {
 func (c *Config) prepareForWriter() error {
 	c.State = Bootstrap([]uint64{1})
 	c.Machine = newMachine(Meta{})
-	c.Wall = func() int64 { return 0 }
+	c.WallClock = func() int64 { return 0 }
 	return c.prepare()
 }
 
@@ -192,7 +192,7 @@ func writerInstalls(t *testing.T, commit uint64) {
 	meta := Meta{Index: 20, Term: 3, ConfState: &raftpb.ConfState{Voters: []uint64{1}}}
 	order := ""
 	offered := false
-	err := w.n.staged.stage(stagedBy{func() error {
+	err := w.n.staged.stage(installFuncMachine{func() error {
 		order += "state"
 		if s := log.state(); s.last() != 3 || s.hs.GetCommit() != 1 {
 			t.Errorf("the log ends at %d with commit index %d when the state is installed", s.last(), s.hs.GetCommit())

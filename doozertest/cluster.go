@@ -68,7 +68,7 @@ func Start(t testing.TB, o Options) *Cluster {
 	return start(t, o, overTCP(t))
 }
 
-func start(t testing.TB, o Options, w wires) *Cluster {
+func start(t testing.TB, o Options, w baseNetwork) *Cluster {
 	t.Helper()
 	if o.Nodes < 0 || o.Nodes > 26 {
 		t.Fatalf("doozertest: can't start %d nodes", o.Nodes)

@@ -13,20 +13,20 @@ import (
 
 type dialFunc = func(ctx context.Context, addr string) (net.Conn, error)
 
-// wires is a network without faults.
-type wires struct {
+// baseNetwork is a network without faults.
+type baseNetwork struct {
 	free   func() string // returns an unused address
 	listen func(addr string) (net.Listener, error)
 	dial   dialFunc
 }
 
-func inMemory() wires {
+func inMemory() baseNetwork {
 	n := memnet.Ports{Net: new(memnet.Net)}
-	return wires{n.Free, n.Listen, n.Dial}
+	return baseNetwork{n.Free, n.Listen, n.Dial}
 }
 
-func overTCP(t testing.TB) wires {
-	return wires{
+func overTCP(t testing.TB) baseNetwork {
+	return baseNetwork{
 		free:   func() string { return loopback.Addr(t) },
 		listen: func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) },
 		dial: func(ctx context.Context, addr string) (net.Conn, error) {
@@ -50,7 +50,7 @@ const anywhere = "*"
 // network adds faults to wires. It relays each connection of a node, and holds its
 // bytes back while its route is silent or slow.
 type network struct {
-	wires
+	baseNetwork
 	ctx     context.Context // done after close
 	cancel  context.CancelFunc
 	relays  sync.WaitGroup
@@ -67,8 +67,8 @@ type network struct {
 	endFaults context.CancelFunc
 }
 
-func newNetwork(w wires) *network {
-	n := &network{wires: w, machines: map[string]string{}, silent: map[route]bool{}, holes: map[route]bool{}, lanes: map[route]*lane{}}
+func newNetwork(w baseNetwork) *network {
+	n := &network{baseNetwork: w, machines: map[string]string{}, silent: map[route]bool{}, holes: map[route]bool{}, lanes: map[route]*lane{}}
 	n.buffers.New = func() any { return new([maxPacket]byte) }
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.faults, n.endFaults = context.WithCancel(n.ctx)

@@ -10,28 +10,28 @@ import (
 	"github.com/doozer-store/doozer/backup/archive"
 )
 
-// archived writes an archive with one archiver, then with two at once. The last
+// restoreFromArchive writes an archive with one archiver, then with two at once. The last
 // archiver starts when the history no longer reaches back to the end of the
 // archive. Then archived destroys all nodes and restores the cluster to a random
 // rev in the archive.
-func archived(x *scene) {
-	dir := filepath.Join(filepath.Dir(x.c.Nodes()[0].DataDir()), "archive")
+func restoreFromArchive(x *runEnv) {
+	dir := filepath.Join(filepath.Dir(x.cluster.Nodes()[0].DataDir()), "archive")
 	x.addFault("archive", nil, "archivers start and stop")
-	var moments []moment // in order of time
-	mark := func() { moments = append(moments, x.moment()) }
+	var moments []timedRev // in order of time
+	mark := func() { moments = append(moments, x.timedRev()) }
 	mark()
-	first := x.archive(dir)
+	first := x.startArchiver(dir)
 	x.awaitArchive(dir)
 	mark()
-	second := x.archive(dir)
+	second := x.startArchiver(dir)
 	x.waitRandom(500 * time.Millisecond)
 	first()
 	x.awaitArchive(dir)
 	second()
 	mark()
 	end := x.load.written.Load()
-	x.await("the history no longer reaches back to the archive", func() bool { return x.load.written.Load() > end+2*archivableRevs })
-	last := x.archive(dir)
+	x.await("the history no longer reaches back to the archive", func() bool { return x.load.written.Load() > end+2*archiveHistoryRevs })
+	last := x.startArchiver(dir)
 	x.awaitArchive(dir)
 	mark()
 	x.waitRandom(300 * time.Millisecond)
@@ -41,8 +41,8 @@ func archived(x *scene) {
 	d, err := archive.Open(dir)
 	x.noError(err)
 	list := d.Ranges()
-	r := list[x.r.IntN(len(list))]
-	to := r.From + x.r.Int64N(r.To-r.From+1)
+	r := list[x.rand.IntN(len(list))]
+	to := r.From + x.rand.Int64N(r.To-r.From+1)
 	x.addCheck("archive", nil, "%d backups, revs %v; the cluster is restored to rev %d", len(d.Backups), list, to)
 	sure := time.Duration(0)
 	for _, m := range moments {
@@ -52,29 +52,29 @@ func archived(x *scene) {
 	}
 	x.addFault("destroy", nil, "kill -9 every node; their data is removed")
 	x.killAll()
-	node := x.c.Nodes()[x.r.IntN(len(x.c.Nodes()))]
+	node := x.cluster.Nodes()[x.rand.IntN(len(x.cluster.Nodes()))]
 	x.restoreNode(node, sure, "restore", "--from", dir, "--to", strconv.FormatInt(to, 10), "--name", node.Name, "--data-dir", node.DataDir())
 	x.joinAgain(node)
 }
 
-// moment is a time on the load's clock with a rev that includes all changes that
+// timedRev is a time on the load's clock with a rev that includes all changes that
 // callers had seen by then.
-type moment struct {
+type timedRev struct {
 	at  time.Duration
 	rev int64
 }
 
-func (x *scene) moment() moment {
-	m := moment{at: x.load.history.Now()}
+func (x *runEnv) timedRev() timedRev {
+	m := timedRev{at: x.load.history.Now()}
 	var err error
 	m.rev, err = x.load.clients[0].Rev(x.ctx)
 	x.noError(err)
 	return m
 }
 
-// archive starts an archiver and returns a function that stops it.
-func (x *scene) archive(dir string) (stop func()) {
-	a := &archive.Archiver{DB: x.c.Client(), Dir: dir, Every: 500 * time.Millisecond, Log: func(line string) { x.log("archive: %s", line) }}
+// startArchiver starts an archiver and returns a function that stops it.
+func (x *runEnv) startArchiver(dir string) (stop func()) {
+	a := &archive.Archiver{DB: x.cluster.Client(), Dir: dir, Every: 500 * time.Millisecond, Log: func(line string) { x.log("archive: %s", line) }}
 	var err error
 	end := x.background(func(ctx context.Context) { err = a.Run(ctx) })
 	return func() {
@@ -86,8 +86,8 @@ func (x *scene) archive(dir string) (stop func()) {
 }
 
 // awaitArchive waits until the archive includes the current rev.
-func (x *scene) awaitArchive(dir string) {
-	rev := x.moment().rev
+func (x *runEnv) awaitArchive(dir string) {
+	rev := x.timedRev().rev
 	x.await(fmt.Sprintf("the archive has rev %d", rev), func() bool {
 		d, err := archive.Open(dir)
 		if err != nil {

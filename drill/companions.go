@@ -20,9 +20,9 @@ import (
 	"github.com/doozer-store/doozer/drill/testbed"
 )
 
-// companion is a program that uses the store during a restore, for example to hold
+// sampleApp is a program that uses the store during a restore, for example to hold
 // a lock or to maintain a copy of a directory.
-type companion struct {
+type sampleApp struct {
 	name string // name of its check
 	// changeStore makes changes after the backup.
 	changeStore func()
@@ -32,63 +32,63 @@ type companion struct {
 }
 
 const (
-	companionDir = "/told"
-	// companionTTL is the TTL of the sessions. Entries of a dead program remain that
+	appDir = "/told"
+	// appTTL is the TTL of the sessions. Entries of a dead program remain that
 	// long.
-	companionTTL = 3 * time.Second
-	// companionLimit bounds the time until a companion recovers. Only a bug exceeds
+	appTTL = 3 * time.Second
+	// appRecoveryLimit bounds the time until a companion recovers. Only a bug exceeds
 	// it.
-	companionLimit = 20 * time.Second
+	appRecoveryLimit = 20 * time.Second
 )
 
-func (x *scene) startCompanions() []companion {
-	return []companion{x.watchCompanion(), x.lockCompanion(), x.electionCompanion(), x.flagsCompanion(), x.registryCompanion(), x.ringCompanion()}
+func (x *runEnv) startApps() []sampleApp {
+	return []sampleApp{x.watchApp(), x.lockApp(), x.electionApp(), x.flagsApp(), x.registryApp(), x.ringApp()}
 }
 
-func (x *scene) newClient() *client.Client {
-	cl := x.c.Client()
-	x.companionClients = append(x.companionClients, cl)
+func (x *runEnv) newClient() *client.Client {
+	cl := x.cluster.Client()
+	x.appClients = append(x.appClients, cl)
 	return cl
 }
 
 // background calls fn on a new goroutine. end cancels the context of fn and waits
 // until fn returns. The end of the run does the same.
-func (x *scene) background(fn func(ctx context.Context)) (end func()) {
+func (x *runEnv) background(fn func(ctx context.Context)) (end func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { fn(ctx) })
 	end = func() { cancel(); running.Wait() }
-	x.c.TB().Cleanup(end)
+	x.cluster.TB().Cleanup(end)
 	return end
 }
 
 // newSession opens a session with its own client. The session is closed at the end
 // of the run.
-func (x *scene) newSession() (*session.Session, *client.Client) {
+func (x *runEnv) newSession() (*session.Session, *client.Client) {
 	cl := x.newClient()
-	s, err := session.Open(x.ctx, cl, session.TTL(companionTTL))
+	s, err := session.Open(x.ctx, cl, session.TTL(appTTL))
 	x.noError(err)
-	x.c.TB().Cleanup(func() { s.Close() })
+	x.cluster.TB().Cleanup(func() { s.Close() })
 	return s, cl
 }
 
-// poll waits until problem returns "". After companionLimit it returns an error with
+// poll waits until problem returns "". After appRecoveryLimit it returns an error with
 // the last problem.
 func poll(problem func() string) error {
-	last, ok := testbed.Poll(companionLimit, func() (bool, string) {
+	last, ok := testbed.Poll(appRecoveryLimit, func() (bool, string) {
 		p := problem()
 		return p == "", p
 	})
 	if !ok {
-		return fmt.Errorf("after %v: %s", companionLimit, last)
+		return fmt.Errorf("after %v: %s", appRecoveryLimit, last)
 	}
 	return nil
 }
 
-// watchCompanion maintains a copy of a directory with a watch.
-func (x *scene) watchCompanion() companion {
+// watchApp maintains a copy of a directory with a watch.
+func (x *runEnv) watchApp() sampleApp {
 	cl := x.newClient()
-	set := func(name, value string) { x.must(cl.Set(x.ctx, companionDir+"/"+name, []byte(value))) }
+	set := func(name, value string) { x.must(cl.Set(x.ctx, appDir+"/"+name, []byte(value))) }
 	set("kept", "before")
 	set("changed", "before")
 	set("deleted", "before")
@@ -101,7 +101,7 @@ func (x *scene) watchCompanion() companion {
 			defer mu.Unlock()
 			events = []string{fmt.Sprintf("RESYNC from rev %d to %d", from, to)}
 		})
-		for ev, err := range cl.Watch(ctx, companionDir+"/*", client.Snapshot(), resynced) {
+		for ev, err := range cl.Watch(ctx, appDir+"/*", client.Snapshot(), resynced) {
 			mu.Lock()
 			switch {
 			case err != nil:
@@ -116,17 +116,17 @@ func (x *scene) watchCompanion() companion {
 			mu.Unlock()
 		}
 	})
-	return companion{
+	return sampleApp{
 		name: "watch",
 		changeStore: func() {
 			set("changed", "lost")
 			set("new", "lost")
-			x.must(cl.Del(x.ctx, companionDir+"/deleted"))
+			x.must(cl.Del(x.ctx, appDir+"/deleted"))
 		},
 		verify: func() (string, error) {
 			want := map[string]string{}
 			for _, name := range []string{"kept", "changed", "deleted"} {
-				want[companionDir+"/"+name] = "before"
+				want[appDir+"/"+name] = "before"
 			}
 			err := poll(func() string {
 				mu.Lock()
@@ -143,8 +143,8 @@ func (x *scene) watchCompanion() companion {
 	}
 }
 
-// lockCompanion holds two locks. The backup has only one of them.
-func (x *scene) lockCompanion() companion {
+// lockApp holds two locks. The backup has only one of them.
+func (x *runEnv) lockApp() sampleApp {
 	s, _ := x.newSession()
 	take := func(name string) *lock.Lock {
 		l, err := lock.Acquire(x.ctx, s, "told/"+name)
@@ -152,13 +152,13 @@ func (x *scene) lockCompanion() companion {
 		return l
 	}
 	locks := []*lock.Lock{take("early")}
-	return companion{
+	return sampleApp{
 		name:        "locks",
 		changeStore: func() { locks = append(locks, take("late")) },
 		verify: func() (string, error) {
 			var lines []string
 			for _, l := range locks {
-				ctx, cancel := context.WithTimeout(x.ctx, companionLimit)
+				ctx, cancel := context.WithTimeout(x.ctx, appRecoveryLimit)
 				defer cancel()
 				if err := poll(func() string {
 					if l.Valid() || l.Context().Err() == nil {
@@ -169,7 +169,7 @@ func (x *scene) lockCompanion() companion {
 					return "", err
 				}
 				cause := context.Cause(l.Context())
-				if _, err := l.Set(ctx, companionDir+"/kept", nil); !errors.Is(cause, session.ErrLost) || !errors.Is(err, session.ErrLost) {
+				if _, err := l.Set(ctx, appDir+"/kept", nil); !errors.Is(cause, session.ErrLost) || !errors.Is(err, session.ErrLost) {
 					return "", fmt.Errorf("%s was lost with error %v, and a write with it returned %v; want %v for both", l.Name(), cause, err, session.ErrLost)
 				}
 				again, err := lock.Acquire(ctx, s, l.Name())
@@ -186,8 +186,8 @@ func (x *scene) lockCompanion() companion {
 	}
 }
 
-// electionCompanion leads an election, which another client observes.
-func (x *scene) electionCompanion() companion {
+// electionApp leads an election, which another client observes.
+func (x *runEnv) electionApp() sampleApp {
 	s, _ := x.newSession()
 	observer := x.newClient()
 	var mu sync.Mutex // guards the variables below
@@ -215,7 +215,7 @@ func (x *scene) electionCompanion() companion {
 			}
 		}
 	})
-	return companion{
+	return sampleApp{
 		name:        "leader",
 		changeStore: func() {},
 		verify: func() (string, error) {
@@ -238,16 +238,16 @@ func (x *scene) electionCompanion() companion {
 	}
 }
 
-// flagsCompanion keeps flags in memory.
-func (x *scene) flagsCompanion() companion {
+// flagsApp keeps flags in memory.
+func (x *runEnv) flagsApp() sampleApp {
 	cl := x.newClient()
 	set := func(name, value string) { x.must(cl.Set(x.ctx, flags.Dir+"/"+name, []byte(value))) }
 	set("changed", "before")
-	f, err := flags.Open(x.ctx, cl, "told", flags.Config{TTL: companionTTL})
+	f, err := flags.Open(x.ctx, cl, "told", flags.Config{TTL: appTTL})
 	x.noError(err)
-	x.c.TB().Cleanup(func() { f.Close() })
+	x.cluster.TB().Cleanup(func() { f.Close() })
 	changed, added := f.String("changed", "none"), f.String("added", "none")
-	return companion{
+	return sampleApp{
 		name:        "flags",
 		changeStore: func() { set("changed", "lost"); set("added", "lost") },
 		verify: func() (string, error) {
@@ -261,13 +261,13 @@ func (x *scene) flagsCompanion() companion {
 	}
 }
 
-// registryCompanion watches a service. One of its instances dies with the old
+// registryApp watches a service. One of its instances dies with the old
 // cluster, and another one joins after the backup.
-func (x *scene) registryCompanion() companion {
+func (x *runEnv) registryApp() sampleApp {
 	join := func(addr string) *client.Client {
 		s, cl := x.newSession()
 		if _, err := registry.Join(x.ctx, s, "told", registry.Instance{Addr: addr}); err != nil {
-			x.c.TB().Fatalf("%v", err)
+			x.cluster.TB().Fatalf("%v", err)
 		}
 		return cl
 	}
@@ -289,12 +289,12 @@ func (x *scene) registryCompanion() companion {
 			mu.Unlock()
 		}
 	})
-	return companion{
+	return sampleApp{
 		name: "registry",
 		changeStore: func() {
 			join("joins:1")
 			dies.Close() // its session can't be closed anymore and must expire
-			x.companionClients = slices.DeleteFunc(x.companionClients, func(cl *client.Client) bool { return cl == dies })
+			x.appClients = slices.DeleteFunc(x.appClients, func(cl *client.Client) bool { return cl == dies })
 		},
 		verify: func() (string, error) {
 			want := []string{"joins:1", "lives:1"}
@@ -310,8 +310,8 @@ func (x *scene) registryCompanion() companion {
 	}
 }
 
-// ringCompanion follows a ring that gets a new node after the backup.
-func (x *scene) ringCompanion() companion {
+// ringApp follows a ring that gets a new node after the backup.
+func (x *runEnv) ringApp() sampleApp {
 	cl := x.newClient()
 	f := &hashring.File{}
 	err := f.Add("one", hashring.Spec{Addr: "one:1"})
@@ -323,9 +323,9 @@ func (x *scene) ringCompanion() companion {
 		live, err = hashring.Open(x.ctx, cl, "told", hashring.Config{})
 	}
 	x.noError(err)
-	x.c.TB().Cleanup(func() { live.Close() })
+	x.cluster.TB().Cleanup(func() { live.Close() })
 	before := live.Epoch()
-	return companion{
+	return sampleApp{
 		name: "ring",
 		changeStore: func() {
 			x.must(hashring.Edit(x.ctx, cl, "told", func(f *hashring.File) error { return f.Add("lost", hashring.Spec{Addr: "lost:1"}) }))

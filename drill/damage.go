@@ -13,7 +13,7 @@ import (
 
 // damagedDisks kills as many nodes as the cluster can lose, and damages a file of each. When
 // they start again with the same flags, they must repair themselves and report it.
-func damagedDisks(x *scene) {
+func damagedDisks(x *runEnv) {
 	for _, n := range aMinority(x) {
 		oldID := x.idOf(n)
 		x.markDown(n)
@@ -28,14 +28,14 @@ func damagedDisks(x *scene) {
 }
 
 // damageFile damages a random file of a stopped node, so that the node can't start with it.
-func (x *scene) damageFile(n *testbed.Node) (what string, err error) {
+func (x *runEnv) damageFile(n *testbed.Node) (what string, err error) {
 	segments, err := filepath.Glob(filepath.Join(n.DataDir(), "log", "*.wal"))
 	if err != nil || len(segments) == 0 {
 		return "", fmt.Errorf("find the log of node %s: %q, %v", n.Name, segments, err)
 	}
-	path := []string{slices.Max(segments), filepath.Join(n.DataDir(), "state.db"), filepath.Join(n.DataDir(), "identity.json")}[x.r.IntN(3)]
+	path := []string{slices.Max(segments), filepath.Join(n.DataDir(), "state.db"), filepath.Join(n.DataDir(), "identity.json")}[x.rand.IntN(3)]
 	name := filepath.Base(path)
-	if x.r.IntN(2) == 0 {
+	if x.rand.IntN(2) == 0 {
 		return name + " cut short", os.Truncate(path, 100)
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
@@ -49,13 +49,13 @@ func (x *scene) damageFile(n *testbed.Node) (what string, err error) {
 
 // checkRepaired waits until a node votes in place of its damaged predecessor, and checks that
 // it reports the repair.
-func (x *scene) checkRepaired(n *testbed.Node, oldID string) {
+func (x *runEnv) checkRepaired(n *testbed.Node, oldID string) {
 	x.await("node "+n.Name+" votes under a new id, and the old one is removed", func() bool {
 		named := slices.DeleteFunc(x.members(), func(m client.Member) bool { return m.Name != n.Name })
 		return len(named) == 1 && named[0].Voter && fmt.Sprint(named[0].ID) != oldID
 	})
 	var err error
-	warning := x.c.Status()[n.Name].Warning
+	warning := x.cluster.Status()[n.Name].Warning
 	if !strings.Contains(warning, "was repaired") {
 		err = fmt.Errorf("the status of node %s lacks its repair: %q", n.Name, warning)
 	}

@@ -25,37 +25,37 @@ const (
 	largeValue = 1 << 20
 )
 
-// enduranceTime lets endure observe a cluster for several election timeouts.
-const enduranceTime = 5 * time.Second
+// noOutageTime lets endure observe a cluster for several election timeouts.
+const noOutageTime = 5 * time.Second
 
 // defaultSizes gives the nodes a history and a log of the usual lengths, as the promises
 // about slow disks and links assume.
-func defaultSizes(s *setting) {
+func defaultSizes(s *clusterSettings) {
 	longHistory(s)
-	s.checkpoint = 0
+	s.checkpointBytes = 0
 }
 
-// endure injects a fault that may only slow the cluster down. It checks that every node
+// expectNoOutage injects a fault that may only slow the cluster down. It checks that every node
 // accepts values of the given size, and that there is no election.
-func endure(fault step, size int) step {
-	return func(x *scene) {
+func expectNoOutage(fault step, size int) step {
+	return func(x *runEnv) {
 		clients := x.pinnedClients()
 		before := x.term()
 		fault(x)
 		var err error
-		for start := time.Now(); err == nil && time.Since(start) < enduranceTime; {
+		for start := time.Now(); err == nil && time.Since(start) < noOutageTime; {
 			err = x.writeEverywhere(clients, size)
 		}
-		x.addCheck("every node serves", err, "no write of %d bytes failed: %s", size, x.current())
+		x.addCheck("every node serves", err, "no write of %d bytes failed: %s", size, x.currentFaults())
 		x.checkTerm(before)
 	}
 }
 
 // term returns the highest term of any node.
-func (x *scene) term() uint64 {
+func (x *runEnv) term() uint64 {
 	var term uint64
 	x.await("a node reports its term", func() bool {
-		for _, s := range x.c.Status() {
+		for _, s := range x.cluster.Status() {
 			term = max(term, s.Term)
 		}
 		return term > 0
@@ -64,29 +64,29 @@ func (x *scene) term() uint64 {
 }
 
 // checkTerm checks that there was no election after the given term.
-func (x *scene) checkTerm(want uint64) {
+func (x *runEnv) checkTerm(want uint64) {
 	var err error
 	if got := x.term(); got != want {
-		err = fmt.Errorf("the term went from %d to %d: %s", want, got, x.current())
+		err = fmt.Errorf("the term went from %d to %d: %s", want, got, x.currentFaults())
 	}
 	x.addCheck("the leader stays", err, "the term is still %d", want)
 }
 
 // pinnedClients returns a client for each node that reaches no other node.
-func (x *scene) pinnedClients() map[string]*client.Client {
+func (x *runEnv) pinnedClients() map[string]*client.Client {
 	clients := map[string]*client.Client{}
-	for _, n := range x.c.Nodes() {
-		clients[n.Name] = x.c.ClientAt(n)
+	for _, n := range x.cluster.Nodes() {
+		clients[n.Name] = x.cluster.ClientAt(n)
 	}
 	return clients
 }
 
 // writeEverywhere writes size bytes through each node in turn, with the default timeout.
-func (x *scene) writeEverywhere(clients map[string]*client.Client, size int) error {
+func (x *runEnv) writeEverywhere(clients map[string]*client.Client, size int) error {
 	value := make([]byte, size)
-	for _, n := range x.c.Nodes() {
+	for _, n := range x.cluster.Nodes() {
 		if _, err := clients[n.Name].Set(x.ctx, "/everywhere", value); err != nil {
-			return fmt.Errorf("write %d bytes at node %s (%s): %w", size, n.Name, x.current(), err)
+			return fmt.Errorf("write %d bytes at node %s (%s): %w", size, n.Name, x.currentFaults(), err)
 		}
 	}
 	return nil
@@ -94,57 +94,57 @@ func (x *scene) writeEverywhere(clients map[string]*client.Client, size int) err
 
 // thinLinks limits all links of the selected nodes to lowestRate.
 func thinLinks(w selector) step {
-	return func(x *scene) {
+	return func(x *runEnv) {
 		for _, n := range w(x) {
-			for _, o := range x.c.Others(n) {
-				x.c.Link(n, o).Limit(proxy.Both, lowestRate)
-				x.c.Link(o, n).Limit(proxy.Both, lowestRate)
+			for _, o := range x.cluster.Others(n) {
+				x.cluster.Link(n, o).Limit(proxy.Both, lowestRate)
+				x.cluster.Link(o, n).Limit(proxy.Both, lowestRate)
 			}
-			x.addFault("rate", x.c.Heal, "links of %s limited to %d Mbit/s", x.label(n), lowestRate/1_000_000)
+			x.addFault("rate", x.cluster.Heal, "links of %s limited to %d Mbit/s", x.label(n), lowestRate/1_000_000)
 		}
 	}
 }
 
 // cutEachLink cuts one link after another, and checks that every node accepts writes.
-func cutEachLink(x *scene) {
+func cutEachLink(x *runEnv) {
 	clients := x.pinnedClients()
-	nodes := x.c.Nodes()
+	nodes := x.cluster.Nodes()
 	for i, a := range nodes {
 		for _, b := range nodes[:i] {
 			x.leader()
-			x.c.Cut(a, b)
-			x.addFault("cut", x.c.Heal, "%s and %s apart", x.label(a), x.label(b))
+			x.cluster.Cut(a, b)
+			x.addFault("cut", x.cluster.Heal, "%s and %s apart", x.label(a), x.label(b))
 			err := x.writeEverywhere(clients, smallValue)
-			x.addCheck("every node serves", err, "no write failed: %s", x.current())
+			x.addCheck("every node serves", err, "no write failed: %s", x.currentFaults())
 			x.wait(x.hold)
 			x.heal()
 		}
 	}
 }
 
-// hung makes the syncs of the selected nodes hang, and waits until one of them warns.
-func hung(w selector) step {
+// hangSyncs makes the syncs of the selected nodes hang, and waits until one of them warns.
+func hangSyncs(w selector) step {
 	disk := badDisk{kind: "hung fsync", fault: strace.SlowSyncs(strace.Hang), description: "hung disk"}
-	return func(x *scene) {
+	return func(x *runEnv) {
 		nodes := w(x)
 		disk.inject(these(nodes...))(x)
 		warns := func(n *testbed.Node) bool {
-			return strings.Contains(x.c.Status()[n.Name].Warning, "hangs")
+			return strings.Contains(x.cluster.Status()[n.Name].Warning, "hangs")
 		}
 		// Without a majority, some nodes may get nothing to write, and notice nothing.
 		x.await("a status warns of the hung disk", func() bool {
 			x.wait(sampleEvery)
 			return slices.ContainsFunc(nodes, warns)
 		})
-		x.addCheck("warns", nil, "the status has a warning: %s", x.current())
+		x.addCheck("warns", nil, "the status has a warning: %s", x.currentFaults())
 	}
 }
 
 // hungVoterIsReplaced waits until a standby votes in place of a follower whose disk hangs.
-func hungVoterIsReplaced(x *scene) {
+func hungVoterIsReplaced(x *runEnv) {
 	n := x.follower()
-	x.standby(spareName)
-	hung(these(n))(x)
+	x.addStandby(spareName)
+	hangSyncs(these(n))(x)
 	x.await(spareName+" votes in place of "+n.Name, func() bool {
 		voters := strings.Split(x.voters(), ", ")
 		return slices.Contains(voters, spareName) && !slices.Contains(voters, n.Name)

@@ -14,13 +14,13 @@ import (
 	"github.com/doozer-store/doozer/drill/testbed"
 )
 
-// need checks a requirement that a drill has on the machine. It returns "" if the
+// requirement checks a requirement that a drill has on the machine. It returns "" if the
 // requirement is met. Otherwise it returns what is missing and how to get it.
-type need func() string
+type requirement func() string
 
-// tracing requires a working strace, which injects faults into system calls of other
+// needsStrace requires a working strace, which injects faults into system calls of other
 // processes.
-var tracing = sync.OnceValue(func() string {
+var needsStrace = sync.OnceValue(func() string {
 	if err := strace.Probe(); err != nil {
 		return err.Error()
 	}
@@ -39,7 +39,7 @@ type badDisk struct {
 
 // inject injects the fault into the selected nodes.
 func (b badDisk) inject(w selector) step {
-	return func(x *scene) {
+	return func(x *runEnv) {
 		for _, n := range notDown(x, w(x)) {
 			var files []string
 			if b.file != "" {
@@ -63,7 +63,7 @@ func (b badDisk) inject(w selector) step {
 
 // checkDiskExit waits until a node exits because of its disk, and checks the reason
 // that it logged.
-func (x *scene) checkDiskExit(n *testbed.Node, words string) {
+func (x *runEnv) checkDiskExit(n *testbed.Node, words string) {
 	var err error
 	status := n.ExitStatus()
 	out := n.Output()
@@ -81,8 +81,8 @@ const (
 	spaceError = "no space left"
 )
 
-// stalled delays every fdatasync by stallTime.
-func stalled(w selector) step {
+// stallSyncs delays every fdatasync by stallTime.
+func stallSyncs(w selector) step {
 	return badDisk{
 		kind:        "slow fsync",
 		fault:       fmt.Sprintf("fdatasync:delay_enter=%d", stallTime.Microseconds()),
@@ -90,10 +90,10 @@ func stalled(w selector) step {
 	}.inject(w)
 }
 
-// sluggish delays every sync by a few milliseconds.
-func sluggish(w selector) step {
-	return func(x *scene) {
-		by := time.Duration(5+x.r.IntN(40)) * time.Millisecond
+// slowSyncsSlightly delays every sync by a few milliseconds.
+func slowSyncsSlightly(w selector) step {
+	return func(x *runEnv) {
+		by := time.Duration(5+x.rand.IntN(40)) * time.Millisecond
 		slowSyncs(w, by)(x)
 	}
 }
@@ -105,15 +105,15 @@ func slowSyncs(w selector, by time.Duration) step {
 		fault:       strace.SlowSyncs(by),
 		description: fmt.Sprintf("%v more for each sync", by),
 	}
-	return func(x *scene) {
+	return func(x *runEnv) {
 		disk.inject(w)(x)
 		clear(x.down)
 		x.beginPhase()
 	}
 }
 
-// failing makes every fdatasync fail.
-func failing(w selector) step {
+// failSyncs makes every fdatasync fail.
+func failSyncs(w selector) step {
 	return badDisk{kind: "failing fsync", fault: "fdatasync:error=EIO", exitMessage: syncError, description: "fdatasync fails"}.inject(w)
 }
 
@@ -135,8 +135,8 @@ func noRoomForState(w selector) step {
 	}.inject(w)
 }
 
-// tmpfs requires permission to mount a tmpfs.
-var tmpfs = sync.OnceValue(func() string {
+// needsTmpfs requires permission to mount a tmpfs.
+var needsTmpfs = sync.OnceValue(func() string {
 	dir, err := os.MkdirTemp("", "doozer-drill-")
 	if err != nil {
 		return err.Error()
@@ -157,9 +157,9 @@ const tmpfsBytes = 160 << 20
 
 // mount mounts a small file system for each of the last nodes. It must be called
 // before they start.
-func (s *setting) mount(c *testbed.Cluster) {
+func (s *clusterSettings) mount(c *testbed.Cluster) {
 	nodes := c.Nodes()
-	for _, n := range nodes[len(nodes)-s.tmpfs:] {
+	for _, n := range nodes[len(nodes)-s.tmpfsNodes:] {
 		err := os.MkdirAll(n.DataDir(), 0o755)
 		if err == nil {
 			err = mountTmpfs(n.DataDir(), tmpfsBytes)
@@ -171,21 +171,21 @@ func (s *setting) mount(c *testbed.Cluster) {
 	}
 }
 
-// full fills up the small file system of a node. The node may keep running if it
+// fillDisk fills up the small file system of a node. The node may keep running if it
 // needs no more space. Otherwise it must exit with the reason. Once it has space
 // again, it must work as before.
-func full(x *scene) {
+func fillDisk(x *runEnv) {
 	x.leader()
-	nodes := x.c.Nodes()
+	nodes := x.cluster.Nodes()
 	n := nodes[len(nodes)-1]
 	filler := filepath.Join(n.DataDir(), "filler")
 	x.markDown(n)
 	if err := fill(filler); err != nil {
-		x.c.TB().Fatalf("fill the disk of node %s: %v", n.Name, err)
+		x.cluster.TB().Fatalf("fill the disk of node %s: %v", n.Name, err)
 	}
 	x.addFault("full disk", func() {
 		if err := os.Remove(filler); err != nil {
-			x.c.TB().Fatalf("free the disk of node %s: %v", n.Name, err)
+			x.cluster.TB().Fatalf("free the disk of node %s: %v", n.Name, err)
 		}
 		if x.writesAgain(n) {
 			x.addCheck("a full disk", nil, "node %s kept running", n.Name)
@@ -199,14 +199,14 @@ func full(x *scene) {
 // writesAgain waits until a node makes a new checkpoint or exits, and reports
 // whether it is running. A node that failed because of the full disk may still be
 // shutting down.
-func (x *scene) writesAgain(n *testbed.Node) bool {
+func (x *runEnv) writesAgain(n *testbed.Node) bool {
 	var before client.NodeStatus
 	x.await("node "+n.Name+" reports its status, or has exited", func() bool {
-		before = x.c.Status()[n.Name]
+		before = x.cluster.Status()[n.Name]
 		return before.Reachable || !n.Running()
 	})
 	x.await("node "+n.Name+" makes checkpoints again, or has exited", func() bool {
-		return !n.Running() || x.c.Status()[n.Name].CheckpointIndex > before.CheckpointIndex
+		return !n.Running() || x.cluster.Status()[n.Name].CheckpointIndex > before.CheckpointIndex
 	})
 	return n.Running()
 }

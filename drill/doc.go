@@ -42,7 +42,7 @@
 //     agreement with the response to its caller. Its conditions held.
 //   - answers: local reads, past revs, mismatches and TOO_LATE agree with the log.
 //   - watches: every watch obeyed all rules and delivered all changes. Changes to
-//     sessions that nodes may forget (check.Ledger.Volatile) may be missing. They
+//     sessions that nodes may forget (check.ChangeLog.Volatile) may be missing. They
 //     may also be missing in the history and at past revs.
 //   - equal nodes: all nodes have the same files, history and hash.
 //   - no other history: after a restore, no client that had reached the restored

@@ -120,8 +120,8 @@ var table = []Drill{
 		Summary: "two halves are connected by one shared node",
 		steps:   []step{partition(bridge)},
 	},
-	{Name: "cut-ring", Summary: "nodes form a ring, with links in one or both directions", steps: []step{func(x *scene) {
-		if x.r.IntN(2) == 0 || len(x.c.Nodes()) == 3 {
+	{Name: "cut-ring", Summary: "nodes form a ring, with links in one or both directions", steps: []step{func(x *runEnv) {
+		if x.rand.IntN(2) == 0 || len(x.cluster.Nodes()) == 3 {
 			partition(oneWayRing)(x)
 		} else {
 			partition(ring)(x)
@@ -165,25 +165,25 @@ var table = []Drill{
 	{
 		Name:    "slow-links-all",
 		Summary: "every round trip between nodes takes 300 ms; the leader stays",
-		steps:   []step{endure(slowNode(everyNode, longestDelay), smallValue)},
+		steps:   []step{expectNoOutage(slowNode(everyNode, longestDelay), smallValue)},
 		setUp:   defaultSizes,
 	},
 	{
 		Name:    "thin-leader",
 		Summary: "the leader's links carry 10 Mbit/s, and values have 1 MiB; the leader stays",
-		steps:   []step{endure(thinLinks(theLeader), largeValue)},
+		steps:   []step{expectNoOutage(thinLinks(theLeader), largeValue)},
 		setUp:   defaultSizes,
 	},
 	{
 		Name:    "thin-follower",
 		Summary: "a follower's links carry 10 Mbit/s, and values have 1 MiB; the leader stays",
-		steps:   []step{endure(thinLinks(aFollower), largeValue)},
+		steps:   []step{expectNoOutage(thinLinks(aFollower), largeValue)},
 		setUp:   defaultSizes,
 	},
 	{
 		Name:    "thin-links-all",
 		Summary: "every link carries 10 Mbit/s, and values have 1 MiB; the leader stays",
-		steps:   []step{endure(thinLinks(everyNode), largeValue)},
+		steps:   []step{expectNoOutage(thinLinks(everyNode), largeValue)},
 		setUp:   defaultSizes,
 	},
 	{
@@ -209,106 +209,106 @@ var table = []Drill{
 	{
 		Name:    "lost-replies",
 		Summary: "replies are lost after a write was applied; no write is applied twice",
-		steps:   []step{lostReplies},
+		steps:   []step{dropReplies},
 	},
 	{
 		Name:    "lag",
 		Summary: "a follower is cut off until it needs a snapshot",
-		steps:   []step{isolate(aFollower), outrun},
+		steps:   []step{isolate(aFollower), awaitSnapshotNeeded},
 		setUp:   smallLog,
 	},
 	{
 		Name:    "lag-pause",
 		Summary: "a follower is paused until it needs a snapshot",
-		steps:   []step{pause(aFollower), outrun},
+		steps:   []step{pause(aFollower), awaitSnapshotNeeded},
 		setUp:   smallLog,
 	},
 	{
 		Name:    "lag-kill",
 		Summary: "a follower is down until it needs a snapshot",
-		steps:   []step{kill(aFollower), outrun},
+		steps:   []step{kill(aFollower), awaitSnapshotNeeded},
 		setUp:   smallLog,
 	},
 	{
 		Name:    "lag-install",
 		Summary: "a follower is killed again and again while it receives snapshots",
-		steps:   []step{kill(aFollower), outrun, againDown(4)},
+		steps:   []step{kill(aFollower), awaitSnapshotNeeded, startAndKill(4)},
 		setUp:   smallLog,
 	},
 	{
 		Name:    "slow-disk",
 		Summary: "the leader's fsync takes longer than an election; another node takes over",
-		steps:   []step{stalled(theLeader)},
-		needs:   []need{tracing},
+		steps:   []step{stallSyncs(theLeader)},
+		needs:   []requirement{needsStrace},
 	},
 	{
 		Name:    "slow-disk-follower",
 		Summary: "a follower's fsync is slow; clients do not notice",
-		steps:   []step{stalled(aFollower)},
-		needs:   []need{tracing},
+		steps:   []step{stallSyncs(aFollower)},
+		needs:   []requirement{needsStrace},
 	},
 	{
 		Name:    "slow-disks",
 		Summary: "every fsync is a little slower on a majority of nodes",
-		steps:   []step{sluggish(aMajority)},
-		needs:   []need{tracing},
+		steps:   []step{slowSyncsSlightly(aMajority)},
+		needs:   []requirement{needsStrace},
 	},
 	{
 		Name:    "slow-disk-all",
 		Summary: "every fsync takes 1.2 s on all nodes; the leader stays",
-		steps:   []step{endure(slowSyncs(leaderLast, slowestSync), smallValue)},
-		needs:   []need{tracing},
+		steps:   []step{expectNoOutage(slowSyncs(leaderLast, slowestSync), smallValue)},
+		needs:   []requirement{needsStrace},
 		setUp:   defaultSizes,
 	},
 	{
 		Name:    "hung-disk",
 		Summary: "the leader's fsync hangs; its status warns, and another node takes over",
-		steps:   []step{hung(theLeader)},
-		needs:   []need{tracing},
+		steps:   []step{hangSyncs(theLeader)},
+		needs:   []requirement{needsStrace},
 	},
 	{
 		Name:    "hung-disk-follower",
 		Summary: "a follower's fsync hangs; its status warns, and a standby replaces it",
 		steps:   []step{hungVoterIsReplaced},
-		needs:   []need{tracing},
+		needs:   []requirement{needsStrace},
 		setUp:   swapSoon,
 	},
 	{
 		Name:    "hung-disk-all",
 		Summary: "fsync hangs on all nodes; the status warns, and writes resume with the disks",
-		steps:   []step{hung(everyNode)},
-		needs:   []need{tracing},
+		steps:   []step{hangSyncs(everyNode)},
+		needs:   []requirement{needsStrace},
 	},
 	{
 		Name:    "bad-disk",
 		Summary: "the leader's fsync fails: it exits, and no data is lost",
-		steps:   []step{failing(theLeader)},
-		needs:   []need{tracing},
+		steps:   []step{failSyncs(theLeader)},
+		needs:   []requirement{needsStrace},
 	},
 	{
 		Name:    "bad-disk-follower",
 		Summary: "a follower's fsync fails: it exits",
-		steps:   []step{failing(aFollower)},
-		needs:   []need{tracing},
+		steps:   []step{failSyncs(aFollower)},
+		needs:   []requirement{needsStrace},
 	},
 	{
 		Name:    "no-space",
 		Summary: "the leader's disk has no space: it exits, and no data is lost",
 		steps:   []step{outOfSpace(theLeader)},
-		needs:   []need{tracing},
+		needs:   []requirement{needsStrace},
 	},
 	{
 		Name:    "full-state",
 		Summary: "a node has no space for its state, but can write its log: it exits",
 		steps:   []step{noRoomForState(anyNode)},
-		needs:   []need{tracing},
+		needs:   []requirement{needsStrace},
 		setUp:   smallLog,
 	},
 	{
 		Name:    "full-disk",
 		Summary: "a node's small disk fills up, and has space again later",
-		steps:   []step{full},
-		needs:   []need{tmpfs},
+		steps:   []step{fillDisk},
+		needs:   []requirement{needsTmpfs},
 		setUp:   smallDisk,
 	},
 	{
@@ -320,12 +320,12 @@ var table = []Drill{
 	{
 		Name:    "wiped",
 		Summary: "a node refuses to start after its data was wiped, and works when the data is back",
-		steps:   []step{wiped},
+		steps:   []step{wipeFollower},
 	},
 	{
 		Name:    "swapped",
 		Summary: "a node refuses to start with the data of another node",
-		steps:   []step{swapped},
+		steps:   []step{startUnderOtherName},
 	},
 	{
 		Name:    "wiped-majority",
@@ -366,7 +366,7 @@ var table = []Drill{
 	{
 		Name:    "comes-back",
 		Summary: "a removed node and a replaced node return, and are rejected",
-		steps:   []step{comesBack},
+		steps:   []step{removedNodesReturn},
 		setUp:   swapSoon,
 	},
 	{
@@ -395,13 +395,13 @@ var table = []Drill{
 	{
 		Name:    "archive",
 		Summary: "archivers write an archive; every node is destroyed, and the cluster is restored to a random rev",
-		steps:   []step{archived},
-		setUp:   archivable,
+		steps:   []step{restoreFromArchive},
+		setUp:   historyForArchive,
 	},
 	{
 		Name:    "lost-majority",
 		Summary: "the disks of a majority are lost; the cluster recovers from the others, and rejects the lost nodes when they return",
-		steps:   []step{lostMajority},
+		steps:   []step{destroyMajority},
 		setUp:   swapSoon,
 	},
 	{
@@ -413,7 +413,7 @@ var table = []Drill{
 	{
 		Name:    "rolling-restart",
 		Summary: "SIGTERM and restart one node after another",
-		steps:   []step{rolling},
+		steps:   []step{rollingRestart},
 	},
 	{
 		Name:    upgradeName,
@@ -440,7 +440,7 @@ var table = []Drill{
 	{
 		Name:    "random",
 		Summary: "several random faults at once",
-		steps:   []step{mixed},
+		steps:   []step{randomFaults},
 	},
 }
 
@@ -459,34 +459,34 @@ func Drills() []Drill {
 
 // longHistory keeps the history long enough for watches to resume after an outage
 // of all nodes.
-func longHistory(s *setting) { s.history = 100_000 }
+func longHistory(s *clusterSettings) { s.history = 100_000 }
 
-// archivable makes the history long enough for archivers to follow, but short
+// historyForArchive makes the history long enough for archivers to follow, but short
 // enough that a stopped archiver soon misses changes.
-func archivable(s *setting) { s.history = archivableRevs }
+func historyForArchive(s *clusterSettings) { s.history = archiveHistoryRevs }
 
-const archivableRevs = 300
+const archiveHistoryRevs = 300
 
 // smallLog makes checkpoints frequent, so that a lagging node soon needs a
 // snapshot.
-func smallLog(s *setting) { s.checkpoint = 16 << 10 }
+func smallLog(s *clusterSettings) { s.checkpointBytes = 16 << 10 }
 
 // smallDisk puts the last node on a small file system, which checkpoints fill.
-func smallDisk(s *setting) { s.tmpfs, s.checkpoint = 1, 16<<10 }
+func smallDisk(s *clusterSettings) { s.tmpfsNodes, s.checkpointBytes = 1, 16<<10 }
 
-// outrun waits for enough writes that a lagging node needs a snapshot. They span
+// awaitSnapshotNeeded waits for enough writes that a lagging node needs a snapshot. They span
 // several checkpoints.
-func outrun(x *scene) {
-	x.c.TB().Helper()
+func awaitSnapshotNeeded(x *runEnv) {
+	x.cluster.TB().Helper()
 	target := x.load.written.Load() + 500
 	x.await("the lagging node needs a snapshot", func() bool { return x.load.written.Load() >= target })
 }
 
-// againDown repeatedly starts the nodes that are down and soon kills them again.
-func againDown(times int) step {
-	return func(x *scene) {
+// startAndKill repeatedly starts the nodes that are down and soon kills them again.
+func startAndKill(times int) step {
+	return func(x *runEnv) {
 		for range times {
-			for _, n := range x.c.Nodes() {
+			for _, n := range x.cluster.Nodes() {
 				if !n.Running() {
 					n.Start()
 					x.waitRandom(400 * time.Millisecond)
@@ -498,14 +498,14 @@ func againDown(times int) step {
 	}
 }
 
-// mixed injects a few random faults that work on every machine.
-func mixed(x *scene) {
+// randomFaults injects a few random faults that work on every machine.
+func randomFaults(x *runEnv) {
 	steps := []step{
 		kill(anyNode), kill(theLeader), pause(anyNode), pause(theLeader), partition(anyShape), partition(halves),
-		slowLinks(20 * time.Millisecond), resets(3), clientsCut(anyNode), clientsReset(3), lostReplies,
+		slowLinks(20 * time.Millisecond), resets(3), clientsCut(anyNode), clientsReset(3), dropReplies,
 	}
-	for range 2 + x.r.IntN(3) {
-		steps[x.r.IntN(len(steps))](x)
+	for range 2 + x.rand.IntN(3) {
+		steps[x.rand.IntN(len(steps))](x)
 		x.waitRandom(500 * time.Millisecond)
 	}
 }

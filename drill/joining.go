@@ -12,25 +12,25 @@ import (
 )
 
 // swapSoon makes a standby replace a silent voter after a short time.
-func swapSoon(s *setting) { s.args = []string{"--swap-after", "3s"} }
+func swapSoon(s *clusterSettings) { s.args = []string{"--swap-after", "3s"} }
 
 // spareName is the name of an additional node that joins during a drill.
 const spareName = "spare"
 
 // swapKill makes a standby replace one voter after another, and kills the leader
 // during each swap.
-func swapKill(x *scene) {
-	in := x.standby(spareName).Name
+func swapKill(x *runEnv) {
+	in := x.addStandby(spareName).Name
 	for range 3 {
 		voters := strings.Split(x.voters(), ", ")
-		out := voters[x.r.IntN(len(voters))]
+		out := voters[x.rand.IntN(len(voters))]
 		x.requestChange(fmt.Sprintf("%s votes in place of %s", in, out),
 			&doozerpb.WishRequest{Message: "a drill", Wish: &doozerpb.WishRequest_Swap{Swap: &doozerpb.Swap{Out: out, In: in}}})
 		x.waitRandom(500 * time.Millisecond)
 		kill(theLeader)(x)
 		x.waitRandom(300 * time.Millisecond)
 		x.heal()
-		x.ready()
+		x.awaitReady()
 		x.await(fmt.Sprintf("%s is a voter and %s is not", in, out), func() bool {
 			now := strings.Split(x.voters(), ", ")
 			return len(now) == len(voters) && slices.Contains(now, in) && !slices.Contains(now, out)
@@ -42,15 +42,15 @@ func swapKill(x *scene) {
 
 // joinWrong starts nodes that must not join because of a taken name or an
 // unreachable address. Then a valid node joins.
-func joinWrong(x *scene) {
+func joinWrong(x *runEnv) {
 	before := x.voters()
 	taken := x.follower()
 	x.addFault("join", nil, "a node joins as %s, which is running", taken.Name)
 	x.checkRejectedJoin(refusedStatus, taken.Name, taken.Name)
-	nowhere := x.c.FreeAddr()
+	nowhere := x.cluster.FreeAddr()
 	x.addFault("join", nil, "a node joins with an address at which it does not listen")
 	x.checkRejectedJoin(refusedStatus, spareName, nowhere, "--peer-advertise", nowhere)
-	x.standby(spareName)
+	x.addStandby(spareName)
 	var err error
 	if after := x.voters(); after != before {
 		err = fmt.Errorf("the voters were %s and are now %s", before, after)
@@ -60,9 +60,9 @@ func joinWrong(x *scene) {
 
 // checkRejectedJoin starts a new node and checks that it exits with the given
 // status and a message that matches words.
-func (x *scene) checkRejectedJoin(status int, name, words string, extra ...string) {
-	args, log := x.c.JoinArgs(name, extra...)
-	got, out, err := x.c.RunOnce(args, log)
+func (x *runEnv) checkRejectedJoin(status int, name, words string, extra ...string) {
+	args, log := x.cluster.JoinArgs(name, extra...)
+	got, out, err := x.cluster.RunOnce(args, log)
 	x.noError(err)
 	x.checkExit("a new node "+name, got, status, out, words)
 }
@@ -71,9 +71,9 @@ func (x *scene) checkRejectedJoin(status int, name, words string, extra ...strin
 // each informs the others. Then all nodes move at once, twice. The first time
 // --cluster has the new addresses, the second time --join has the address of one
 // node.
-func moveAll(x *scene) {
+func moveAll(x *runEnv) {
 	x.leader()
-	nodes := x.c.Nodes()
+	nodes := x.cluster.Nodes()
 	for _, n := range nodes {
 		x.addFault("move", nil, "%s moves", x.label(n))
 		n.Term()
@@ -81,13 +81,13 @@ func moveAll(x *scene) {
 		n.Restart()
 		x.heal()
 	}
-	one := nodes[x.r.IntN(len(nodes))]
+	one := nodes[x.rand.IntN(len(nodes))]
 	for _, how := range []struct {
 		what   string
 		inform func(*testbed.Node)
 	}{
 		{"--cluster has the new addresses", func(*testbed.Node) {}},
-		{"--join has " + one.Name + "'s address", func(n *testbed.Node) { n.FindBy(one) }},
+		{"--join has " + one.Name + "'s address", func(n *testbed.Node) { n.FindClusterAt(one) }},
 	} {
 		for _, n := range nodes {
 			x.markDown(n)
@@ -110,25 +110,25 @@ func moveAll(x *scene) {
 	}
 }
 
-// comesBack removes a node, and replaces a dead node with a new one of the same
+// removedNodesReturn removes a node, and replaces a dead node with a new one of the same
 // name. When the two old nodes return, the cluster must reject them permanently.
-func comesBack(x *scene) {
-	x.standby(spareName)
+func removedNodesReturn(x *runEnv) {
+	x.addStandby(spareName)
 	gone := x.follower()
 	for gone.Name == spareName {
 		gone = x.follower()
 	}
 	x.requestChange(gone.Name+" leaves", &doozerpb.WishRequest{Message: "a drill", Wish: &doozerpb.WishRequest_Remove{Remove: x.idOf(gone)}})
 	x.checkExit(gone.Name+", which was removed", gone.ExitStatus(), removedStatus, gone.Output(), "removed")
-	x.c.Retire(gone)
+	x.cluster.Retire(gone)
 	dead := x.follower()
 	voters := x.voters()
 	x.addFault("kill", nil, "kill -9 %s permanently", x.label(dead))
 	dead.Kill()
-	x.c.Retire(dead)
-	x.c.Join(dead.Name).WaitReady()
+	x.cluster.Retire(dead)
+	x.cluster.Join(dead.Name).WaitReady()
 	x.await("the new "+dead.Name+" is a voter", func() bool {
-		return x.voters() == voters && len(x.members()) == len(x.c.Nodes())
+		return x.voters() == voters && len(x.members()) == len(x.cluster.Nodes())
 	})
 	for _, n := range []*testbed.Node{gone, dead} {
 		x.addFault("return", nil, "the old %s returns", n.Name)
@@ -141,8 +141,8 @@ func comesBack(x *scene) {
 // after each fault.
 const stayWrites = 3
 
-// staying is a group of callers and a watch that use only standbys.
-type staying struct {
+// standbyClients is a group of callers and a watch that use only standbys.
+type standbyClients struct {
 	standbys []*testbed.Node
 	callers  []*caller
 }
@@ -150,31 +150,31 @@ type staying struct {
 // atStandbys adds two standbys, and clients that stay at them. The clients must
 // continue when the leader dies, and when their standby hangs or dies. Their calls
 // and their watch pass the same checks as all others.
-func atStandbys(x *scene) {
-	s := &staying{standbys: []*testbed.Node{x.standby(spareName), x.standby(spareName + "2")}}
-	open := func() *client.Client { return x.c.ClientOf(x.c.URI(s.standbys...) + "&stay=named") }
+func atStandbys(x *runEnv) {
+	s := &standbyClients{standbys: []*testbed.Node{x.addStandby(spareName), x.addStandby(spareName + "2")}}
+	open := func() *client.Client { return x.cluster.ClientOf(x.cluster.URI(s.standbys...) + "&stay=named") }
 	s.callers = []*caller{{c: open(), pause: callPause}, {c: open(), pause: callPause}, {c: open(), pause: sessionPause, session: true}}
 	for _, k := range s.callers {
-		x.load.start(k, x.r)
+		x.load.start(k, x.rand)
 	}
 	x.watchers.startMirror(s.callers[0].c, "mirror at the standbys", x.seed)
 	s.check(x)
-	used := func(x *scene) []*testbed.Node { return []*testbed.Node{s.nodeOf(x, s.callers[0])} }
+	used := func(x *runEnv) []*testbed.Node { return []*testbed.Node{s.nodeOf(x, s.callers[0])} }
 	for _, fault := range []step{kill(theLeader), pause(used), kill(used)} {
 		fault(x)
 		s.check(x)
 		x.heal()
-		x.ready()
+		x.awaitReady()
 	}
 }
 
 // check waits until every caller has completed new writes, and checks that it is
 // still at a standby.
-func (s *staying) check(x *scene) {
+func (s *standbyClients) check(x *runEnv) {
 	var err error
 	for _, k := range s.callers {
 		target := k.written.Load() + stayWrites
-		x.await("clients at the standbys write: "+x.current(), func() bool { return k.written.Load() >= target })
+		x.await("clients at the standbys write: "+x.currentFaults(), func() bool { return k.written.Load() >= target })
 		if n := s.nodeOf(x, k); !slices.Contains(s.standbys, n) {
 			err = fmt.Errorf("a client that must stay at the standbys uses node %s", n.Name)
 		}
@@ -183,12 +183,12 @@ func (s *staying) check(x *scene) {
 }
 
 // nodeOf returns the node that the calls of k go to.
-func (s *staying) nodeOf(x *scene, k *caller) *testbed.Node {
+func (s *standbyClients) nodeOf(x *runEnv, k *caller) *testbed.Node {
 	i := -1
 	x.await("a client at the standbys reaches a node", func() bool {
 		self, err := k.c.Self(x.ctx)
-		i = slices.IndexFunc(x.c.Nodes(), func(n *testbed.Node) bool { return n.Name == self.Name })
+		i = slices.IndexFunc(x.cluster.Nodes(), func(n *testbed.Node) bool { return n.Name == self.Name })
 		return err == nil && i >= 0
 	})
-	return x.c.Nodes()[i]
+	return x.cluster.Nodes()[i]
 }

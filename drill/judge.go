@@ -8,26 +8,26 @@ import (
 	"github.com/doozer-store/doozer/drill/check"
 )
 
-// evidence is the recorded data of a finished run.
-type evidence struct {
-	ops           []check.Op
-	stretches     []check.Stretch
-	watched       []recording
-	rev           int64 // final rev, on which the nodes agreed
-	history       int64 // number of revs that the nodes keep
-	hasCompanions bool  // there are sessions that the load does not use
+// runData is the recorded data of a finished run.
+type runData struct {
+	ops      []check.Op
+	segments []check.WatchSegment
+	watched  []recording
+	rev      int64 // final rev, on which the nodes agreed
+	keptRevs int64 // number of revs that the nodes keep
+	hasApps  bool  // there are sessions that the load does not use
 	// trees holds the final files of each node, and windows its history.
-	trees   map[string][]check.Event
-	windows map[string][]check.Event
+	trees     map[string][]check.Event
+	histories map[string][]check.Event
 }
 
 // porcupineLimit bounds the search for a linearizable order.
 const porcupineLimit = 60 * time.Second
 
-// verdict runs the checks. holes lists revs that no watch recorded. If it is not
+// runChecks runs the checks. holes lists revs that no watch recorded. If it is not
 // empty, the recorded history is incomplete: verdict returns no checks, and the run
 // is invalid.
-func (e *evidence) verdict() (checks []Check, holes []int64) {
+func (e *runData) runChecks() (checks []Check, holes []int64) {
 	add := func(name string, err error, format string, args ...any) {
 		c := Check{Name: name, OK: err == nil, Detail: fmt.Sprintf(format, args...)}
 		if err != nil {
@@ -36,7 +36,7 @@ func (e *evidence) verdict() (checks []Check, holes []int64) {
 		checks = append(checks, c)
 	}
 	sessions, unsure := e.heartbeats()
-	l, holes, err := check.Merge(e.stretches, sessionGlob, sessions, unsure)
+	l, holes, err := check.Merge(e.segments, sessionGlob, sessions, unsure)
 	if err == nil && len(holes) > 0 {
 		return nil, holes
 	}
@@ -51,7 +51,7 @@ func (e *evidence) verdict() (checks []Check, holes []int64) {
 	if !merged {
 		return checks, nil
 	}
-	add("serializable", check.Serial(e.ops, l), "%d operations on all paths are consistent with the order of the log", len(e.ops))
+	add("serializable", check.Serializable(e.ops, l), "%d operations on all paths are consistent with the order of the log", len(e.ops))
 	writes, lost := 0, 0
 	for _, o := range e.ops {
 		if o.Writes() {
@@ -62,10 +62,10 @@ func (e *evidence) verdict() (checks []Check, holes []int64) {
 		}
 	}
 	own := []string{hotDir, sessionDir}
-	if e.hasCompanions {
+	if e.hasApps {
 		own = own[:1]
 	}
-	add("exactly once", check.Applied(e.ops, l, own...), "%d writes, %d of unknown outcome: each was applied completely and once, or not at all", writes, lost)
+	add("exactly once", check.ExactlyOnce(e.ops, l, own...), "%d writes, %d of unknown outcome: each was applied completely and once, or not at all", writes, lost)
 	add("answers", check.Answers(e.ops, l, e.recent()), "local reads, reads of past revs and failed conditions agree with the log")
 	add("watches", e.watches(l), "%d watches", len(e.watched))
 	add("equal nodes", e.equal(l), "%d nodes have the same files and the same history", len(e.trees))
@@ -74,7 +74,7 @@ func (e *evidence) verdict() (checks []Check, holes []int64) {
 
 // heartbeats returns the session writes that succeeded, and the number of session
 // writes whose outcome is unknown.
-func (e *evidence) heartbeats() (written []check.Event, unsure int) {
+func (e *runData) heartbeats() (written []check.Event, unsure int) {
 	for _, o := range e.ops {
 		switch {
 		case o.Kind != check.Write || !strings.HasPrefix(o.Path, sessionDir+"/"):
@@ -88,7 +88,7 @@ func (e *evidence) heartbeats() (written []check.Event, unsure int) {
 }
 
 // watches checks all recordings.
-func (e *evidence) watches(l *check.Ledger) error {
+func (e *runData) watches(l *check.ChangeLog) error {
 	var p check.Problems
 	for _, w := range e.watched {
 		err := w.err
@@ -110,15 +110,15 @@ func (e *evidence) watches(l *check.Ledger) error {
 }
 
 // equal compares the files and the history of each node with the ledger.
-func (e *evidence) equal(l *check.Ledger) error {
+func (e *runData) equal(l *check.ChangeLog) error {
 	var p check.Problems
 	for name, files := range e.trees {
 		if err := l.SameFiles("node "+name, everything, e.rev, files); err != nil {
 			p = append(p, err.Error())
 		}
 	}
-	for name, window := range e.windows {
-		if err := l.SameWindow("node "+name, window, e.rev); err != nil {
+	for name, window := range e.histories {
+		if err := l.SameHistory("node "+name, window, e.rev); err != nil {
 			p = append(p, err.Error())
 		}
 	}
@@ -129,4 +129,4 @@ func (e *evidence) equal(l *check.Ledger) error {
 }
 
 // recent returns the number of revs that all directories keep: the newest half of the history.
-func (e *evidence) recent() int64 { return max(1, e.history/2) }
+func (e *runData) recent() int64 { return max(1, e.keptRevs/2) }

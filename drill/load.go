@@ -60,8 +60,8 @@ type load struct {
 	newestRev atomic.Int64 // the highest rev that a caller has seen
 	// faultTime is the time of the last change to the faults, in nanoseconds on the
 	// history's clock. fresh counts the successful writes that began after it.
-	faultTime atomic.Int64
-	fresh     atomic.Int64
+	faultTime        atomic.Int64
+	writesSinceFault atomic.Int64
 }
 
 // caller makes one call after another. Only the caller's goroutine uses its fields,
@@ -123,10 +123,10 @@ func (l *load) isPinned(op check.Op) bool {
 	return op.Client >= callers && op.Client < callers+l.readers
 }
 
-// resetFresh restarts the count of fresh writes.
-func (l *load) resetFresh() {
+// resetWritesSinceFault restarts the count of fresh writes.
+func (l *load) resetWritesSinceFault() {
 	l.faultTime.Store(int64(l.history.Now()))
-	l.fresh.Store(0)
+	l.writesSinceFault.Store(0)
 }
 
 func (k *caller) run(ctx context.Context) {
@@ -186,7 +186,7 @@ func (k *caller) choose() check.Op {
 	case n < 44:
 		return check.Op{Kind: check.List, Path: hotGlob}
 	case n < 50:
-		return check.Op{Kind: check.List, Path: hotGlob, At: k.l.past(k.r)}
+		return check.Op{Kind: check.List, Path: hotGlob, At: k.l.pastRev(k.r)}
 	case n < 68:
 		return check.Op{Kind: check.Write, Path: path, Value: k.value()}
 	case n < 82:
@@ -199,8 +199,8 @@ func (k *caller) choose() check.Op {
 	return k.txn()
 }
 
-// past returns a random rev in the history or close to its limits.
-func (l *load) past(r *rand.Rand) int64 {
+// pastRev returns a random rev in the history or close to its limits.
+func (l *load) pastRev(r *rand.Rand) int64 {
 	top := l.newestRev.Load()
 	return max(1, top+10-r.Int64N(min(top, l.keptRevs)*pastHalves/2+20))
 }
@@ -221,7 +221,7 @@ func (k *caller) chooseForSession() check.Op {
 			{Path: path, Set: true, Value: k.value() + "s"}, {Path: k.path(), Set: true, Value: k.value() + "h"},
 		}}
 	case n < 18:
-		return check.Op{Kind: check.List, Path: sessionGlob, At: k.l.past(k.r)}
+		return check.Op{Kind: check.List, Path: sessionGlob, At: k.l.pastRev(k.r)}
 	case n < 22:
 		return check.Op{Kind: check.Read, Path: path}
 	case n < 26:
@@ -275,7 +275,7 @@ func (l *load) record(op check.Op) {
 	}
 	l.written.Add(1)
 	if int64(op.Call) > l.faultTime.Load() {
-		l.fresh.Add(1)
+		l.writesSinceFault.Add(1)
 	}
 	for {
 		top := l.newestRev.Load()

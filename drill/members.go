@@ -19,12 +19,12 @@ import (
 const removedStatus = 3
 
 // swapLate lets a silent voter remain a voter for longer than any node is down.
-func swapLate(s *setting) { s.args = []string{"--swap-after", "1m"} }
+func swapLate(s *clusterSettings) { s.args = []string{"--swap-after", "1m"} }
 
 // members returns the members that the leader reports, sorted by name. It returns
 // nil if there is no leader.
-func (x *scene) members() []client.Member {
-	for _, s := range x.c.Status() {
+func (x *runEnv) members() []client.Member {
+	for _, s := range x.cluster.Status() {
 		if s.Reachable && s.Role == client.RoleLeader {
 			return slices.SortedFunc(slices.Values(s.Members), func(a, b client.Member) int { return strings.Compare(a.Name, b.Name) })
 		}
@@ -33,7 +33,7 @@ func (x *scene) members() []client.Member {
 }
 
 // idOf returns the id of a member. A name can be ambiguous after a replacement.
-func (x *scene) idOf(n *testbed.Node) string {
+func (x *runEnv) idOf(n *testbed.Node) string {
 	for _, m := range x.members() {
 		if m.Name == n.Name {
 			return strconv.FormatUint(m.ID, 10)
@@ -43,7 +43,7 @@ func (x *scene) idOf(n *testbed.Node) string {
 }
 
 // voters returns the names of the voters, as the leader reports them.
-func (x *scene) voters() string {
+func (x *runEnv) voters() string {
 	var names []string
 	x.await("a leader reports the voters", func() bool {
 		names = nil
@@ -57,9 +57,9 @@ func (x *scene) voters() string {
 	return strings.Join(names, ", ")
 }
 
-// standby starts a new node and waits until it is ready and a standby.
-func (x *scene) standby(name string) *testbed.Node {
-	n := x.c.Join(name)
+// addStandby starts a new node and waits until it is ready and a standby.
+func (x *runEnv) addStandby(name string) *testbed.Node {
+	n := x.cluster.Join(name)
 	x.addFault("join", nil, "%s joins", name)
 	n.WaitReady()
 	x.await(name+" is a standby", func() bool {
@@ -70,11 +70,11 @@ func (x *scene) standby(name string) *testbed.Node {
 
 // requestChange requests a membership change from any node that accepts the
 // request.
-func (x *scene) requestChange(what string, req *doozerpb.WishRequest) {
+func (x *runEnv) requestChange(what string, req *doozerpb.WishRequest) {
 	var last error
 	x.addFault("wish", nil, "%s", what)
 	x.await("a node accepts the request: "+what, func() bool {
-		for _, n := range x.c.Nodes() {
+		for _, n := range x.cluster.Nodes() {
 			if !n.Running() {
 				continue
 			}
@@ -88,8 +88,8 @@ func (x *scene) requestChange(what string, req *doozerpb.WishRequest) {
 	})
 }
 
-func (x *scene) requestChangeAt(n *testbed.Node, req *doozerpb.WishRequest) error {
-	conn, err := dialNode(x.c, n.Listen())
+func (x *runEnv) requestChangeAt(n *testbed.Node, req *doozerpb.WishRequest) error {
+	conn, err := dialNode(x.cluster, n.Listen())
 	if err != nil {
 		return err
 	}
@@ -102,12 +102,12 @@ func (x *scene) requestChangeAt(n *testbed.Node, req *doozerpb.WishRequest) erro
 
 // bounce kills one node after another and starts it again immediately, two times. A
 // node that returns soon must remain a voter, although a standby could replace it.
-func bounce(x *scene) {
-	x.standby(spareName)
+func bounce(x *runEnv) {
+	x.addStandby(spareName)
 	before := x.voters()
 	for range 2 {
 		x.leader()
-		for _, n := range shuffled(x, slices.Clone(x.c.Nodes())) {
+		for _, n := range shuffled(x, slices.Clone(x.cluster.Nodes())) {
 			x.addFault("bounce", nil, "kill -9 and start %s", x.label(n))
 			n.Kill()
 			x.waitRandom(300 * time.Millisecond)
@@ -126,9 +126,9 @@ func bounce(x *scene) {
 // wipedMajority removes the data of a majority and starts these nodes while the
 // others are down. They must not form a new cluster. When the other nodes return,
 // the nodes without data must exit.
-func wipedMajority(x *scene) {
+func wipedMajority(x *runEnv) {
 	x.leader()
-	nodes := shuffled(x, slices.Clone(x.c.Nodes()))
+	nodes := shuffled(x, slices.Clone(x.cluster.Nodes()))
 	wiped, kept := nodes[:x.majority()], nodes[x.majority():]
 	for _, n := range nodes {
 		x.markDown(n)
@@ -142,7 +142,7 @@ func wipedMajority(x *scene) {
 		x.addFault("wiped", func() { n.PutBack(); n.Start() }, "data of %s wiped", x.label(n))
 		n.Start()
 	}
-	x.waitFor(wiped[0], "waiting for the first members")
+	x.awaitLogLine(wiped[0], "waiting for the first members")
 	x.wait(x.hold / 2)
 	for _, n := range kept {
 		n.Start()
@@ -159,8 +159,8 @@ func wipedMajority(x *scene) {
 	}
 }
 
-// waitFor waits until a node logs a message that matches words.
-func (x *scene) waitFor(n *testbed.Node, words string) {
+// awaitLogLine waits until a node logs a message that matches words.
+func (x *runEnv) awaitLogLine(n *testbed.Node, words string) {
 	match := regexp.MustCompile(words)
 	x.await(fmt.Sprintf("node %s logs %q", n.Name, words), func() bool { return match.MatchString(n.Output()) })
 }

@@ -23,7 +23,7 @@ type meter struct {
 	lens      []int           // number of latencies in recent for each interval; guarded by mu
 	lastWrite time.Time       // guarded by mu
 	state     Progress        // guarded by mu
-	loaded    bool            // guarded by mu
+	hasLoad   bool            // guarded by mu
 }
 
 func newMeter() *meter { return &meter{start: time.Now()} }
@@ -49,7 +49,7 @@ func (m *meter) setDrill(name string, loaded bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.state.Drill = name
-	m.loaded = loaded
+	m.hasLoad = loaded
 	m.lastWrite = time.Now()
 }
 
@@ -80,7 +80,7 @@ func (m *meter) sample() Progress {
 	const second = int(time.Second / sampleEvery)
 	l := latency(m.ok)
 	s := Sample{At: m.now(), OK: len(m.ok), Failed: m.failed, P50: l.P50, P99: l.P99, Max: l.Max}
-	if m.loaded {
+	if m.hasLoad {
 		m.samples = append(m.samples, s)
 	}
 	m.recent = append(m.recent, m.ok...)
@@ -94,7 +94,7 @@ func (m *meter) sample() Progress {
 	p.At = s.At
 	p.Rate = float64(len(m.recent))
 	p.P99 = latency(m.recent).P99
-	if gap := time.Since(m.lastWrite); m.loaded && gap > 2*sampleEvery {
+	if gap := time.Since(m.lastWrite); m.hasLoad && gap > 2*sampleEvery {
 		p.Outage = gap
 	}
 	return p

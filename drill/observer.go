@@ -25,9 +25,9 @@ type observer struct {
 	node *testbed.Node
 	conn *grpc.ClientConn
 
-	mu        sync.Mutex
-	stretches []check.Stretch // guarded by mu
-	marked    int64           // all changes up to this rev were received or skipped; guarded by mu
+	mu       sync.Mutex
+	segments []check.WatchSegment // guarded by mu
+	marked   int64                // all changes up to this rev were received or skipped; guarded by mu
 }
 
 const (
@@ -80,7 +80,7 @@ func (o *observer) stream(ctx context.Context, next int64) int64 {
 		return next
 	}
 	o.mu.Lock()
-	o.stretches = append(o.stretches, check.Stretch{From: o.name})
+	o.segments = append(o.segments, check.WatchSegment{From: o.name})
 	o.mu.Unlock()
 	for {
 		res, err := stream.Recv()
@@ -98,7 +98,7 @@ func (o *observer) stream(ctx context.Context, next int64) int64 {
 func (o *observer) record(res *doozerpb.WatchResponse, next int64) int64 {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	s := &o.stretches[len(o.stretches)-1]
+	s := &o.segments[len(o.segments)-1]
 	for _, e := range res.GetEvents() {
 		s.Events = append(s.Events, eventOf(e))
 		next = e.GetRev() + 1
@@ -115,10 +115,10 @@ func (o *observer) markedRev() int64 {
 }
 
 // recorded returns all recorded events.
-func (o *observer) recorded() []check.Stretch {
+func (o *observer) recorded() []check.WatchSegment {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.stretches
+	return o.segments
 }
 
 func eventOf(e *doozerpb.Event) check.Event {

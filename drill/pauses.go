@@ -22,8 +22,8 @@ type phase struct {
 }
 
 // beginPhase records that the faults have changed.
-func (x *scene) beginPhase() {
-	x.phases = append(x.phases, phase{began: x.load.history.Now(), mustServe: x.mustServe(), faults: x.current()})
+func (x *runEnv) beginPhase() {
+	x.phases = append(x.phases, phase{began: x.load.history.Now(), mustServe: x.mustServe(), faults: x.currentFaults()})
 }
 
 // longestPause returns the longest time without a successful write in a phase in which the cluster

@@ -10,13 +10,13 @@ import (
 	"github.com/doozer-store/doozer/drill/testbed"
 )
 
-// restored describes a restore during a run. All changes after rev were lost, and
+// restoreRecord describes a restore during a run. All changes after rev were lost, and
 // the revs of the restored store are higher by offset.
 //
 // The checks treat such a run as one continuous history. adjust converts the
 // evidence: it subtracts offset from the revs of the restored store, treats lost
 // writes as failed, and drops reads that may have returned lost data.
-type restored struct {
+type restoreRecord struct {
 	first  *testbed.Node // node that was restored
 	epoch  uint64
 	rev    int64 // last rev that was kept
@@ -38,11 +38,11 @@ const impossibleRev = math.MaxInt64 / 4
 // restored store. It is lower than the rev of any file.
 const beforeRestore = -1
 
-// lost reports whether a rev of the old store was lost.
-func (r *restored) lost(rev int64) bool { return rev > r.rev && rev < r.offset }
+// isDiscarded reports whether a rev of the old store was lost.
+func (r *restoreRecord) isDiscarded(rev int64) bool { return rev > r.rev && rev < r.offset }
 
 // normalize converts a rev of either store to a rev of the continuous history.
-func (r *restored) normalize(rev int64) int64 {
+func (r *restoreRecord) normalize(rev int64) int64 {
 	if rev >= r.offset {
 		return rev - r.offset
 	}
@@ -50,7 +50,7 @@ func (r *restored) normalize(rev int64) int64 {
 }
 
 // normalizeResult converts a rev that only the restored store may have returned.
-func (r *restored) normalizeResult(rev int64) int64 {
+func (r *restoreRecord) normalizeResult(rev int64) int64 {
 	if rev != 0 && rev < r.offset {
 		return impossibleRev
 	}
@@ -58,7 +58,7 @@ func (r *restored) normalizeResult(rev int64) int64 {
 }
 
 // normalizeRequest converts a rev in a request to the restored store.
-func (r *restored) normalizeRequest(rev int64) int64 {
+func (r *restoreRecord) normalizeRequest(rev int64) int64 {
 	if rev != 0 && rev <= r.offset { // the restored store was empty at this rev
 		return beforeRestore
 	}
@@ -67,7 +67,7 @@ func (r *restored) normalizeRequest(rev int64) int64 {
 
 // timelineOf returns the offset of the store that issued rev. The offset of the old
 // store is 0.
-func (r *restored) timelineOf(rev int64) int64 {
+func (r *restoreRecord) timelineOf(rev int64) int64 {
 	offset := int64(0)
 	for _, o := range append([]int64{r.offset}, r.rivals...) {
 		if o <= rev {
@@ -80,7 +80,7 @@ func (r *restored) timelineOf(rev int64) int64 {
 // checkServed returns an error if a rival served a client, or if the old store
 // served a client that had already reached the restored one. It must be called
 // before adjust changes the evidence.
-func (r *restored) checkServed(e *evidence) error {
+func (r *restoreRecord) checkServed(e *runData) error {
 	var p check.Problems
 	reached := map[string]bool{}
 	add := func(who string, rev int64) {
@@ -108,7 +108,7 @@ func (r *restored) checkServed(e *evidence) error {
 			add(who, it.Event.Rev)
 		}
 	}
-	for i, s := range e.stretches {
+	for i, s := range e.segments {
 		for _, ev := range s.Events {
 			add(fmt.Sprintf("observer of %s, stream %d", s.From, i), ev.Rev)
 		}
@@ -121,7 +121,7 @@ func (r *restored) checkServed(e *evidence) error {
 
 // adjust converts e to the continuous history. isPinned reports whether the caller
 // of an operation uses only one node.
-func (r *restored) adjust(e *evidence, isPinned func(check.Op) bool) {
+func (r *restoreRecord) adjust(e *runData, isPinned func(check.Op) bool) {
 	var ops []check.Op
 	for _, o := range e.ops {
 		switch {
@@ -137,21 +137,21 @@ func (r *restored) adjust(e *evidence, isPinned func(check.Op) bool) {
 	}
 	e.ops = ops
 	e.rev = r.normalize(e.rev)
-	for i := range e.stretches {
-		e.stretches[i].Events = r.adjustEvents(e.stretches[i].Events)
+	for i := range e.segments {
+		e.segments[i].Events = r.adjustEvents(e.segments[i].Events)
 	}
 	for i := range e.watched {
 		r.adjustRecording(&e.watched[i])
 	}
 	for name := range e.trees {
 		e.trees[name] = r.adjustEvents(e.trees[name])
-		e.windows[name] = r.adjustEvents(e.windows[name])
+		e.histories[name] = r.adjustEvents(e.histories[name])
 	}
 }
 
 // adjustWrite converts a write that the restore may have lost.
-func (r *restored) adjustWrite(o check.Op) check.Op {
-	if o.Outcome == check.Unknown || o.Outcome == check.OK && !r.lost(o.Rev) {
+func (r *restoreRecord) adjustWrite(o check.Op) check.Op {
+	if o.Outcome == check.Unknown || o.Outcome == check.OK && !r.isDiscarded(o.Rev) {
 		o.Rev = r.normalize(o.Rev)
 		return o
 	}
@@ -162,7 +162,7 @@ func (r *restored) adjustWrite(o check.Op) check.Op {
 }
 
 // adjustNew converts an operation on the restored store.
-func (r *restored) adjustNew(o check.Op) check.Op {
+func (r *restoreRecord) adjustNew(o check.Op) check.Op {
 	o.Rev = r.normalizeResult(o.Rev)
 	o.If = r.normalizeRequest(o.If)
 	o.At = r.normalizeRequest(o.At)
@@ -177,10 +177,10 @@ func (r *restored) adjustNew(o check.Op) check.Op {
 }
 
 // adjustEvents removes lost events.
-func (r *restored) adjustEvents(list []check.Event) []check.Event {
+func (r *restoreRecord) adjustEvents(list []check.Event) []check.Event {
 	var left []check.Event
 	for _, ev := range list {
-		if !r.lost(ev.Rev) {
+		if !r.isDiscarded(ev.Rev) {
 			ev.Rev = r.normalize(ev.Rev)
 			left = append(left, ev)
 		}
@@ -191,16 +191,16 @@ func (r *restored) adjustEvents(list []check.Event) []check.Event {
 // adjustRecording truncates the recording of a watch at the first lost rev. The
 // recording of a mirror continues. The mirror's copy can't be checked at lost revs,
 // but it must not keep any lost data.
-func (r *restored) adjustRecording(w *recording) {
+func (r *restoreRecord) adjustRecording(w *recording) {
 	var items []check.Item
 	before := w.From < r.offset
 	for _, it := range w.Items {
 		rev := max(it.Rev, it.Event.Rev)
-		if r.lost(rev) && !w.mirror {
+		if r.isDiscarded(rev) && !w.mirror {
 			w.TooLate = 0
 			break
 		}
-		if r.lost(rev) && it.Kind == check.Mark {
+		if r.isDiscarded(rev) && it.Kind == check.Mark {
 			continue
 		}
 		before = before && rev < r.offset
@@ -208,7 +208,7 @@ func (r *restored) adjustRecording(w *recording) {
 		it.Event.Rev = r.normalize(it.Event.Rev)
 		items = append(items, it)
 	}
-	if before && (w.TooLate >= r.offset || r.lost(w.TooLate)) {
+	if before && (w.TooLate >= r.offset || r.isDiscarded(w.TooLate)) {
 		w.TooLate = 0 // expected: all revs from before the restore are too late
 	}
 	w.Items = items

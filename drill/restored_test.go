@@ -11,7 +11,7 @@ import (
 // TestRestored converts the evidence of a run with a restore that kept 10 revs.
 func TestRestored(t *testing.T) {
 	const up = 1000
-	r := &restored{rev: 10, offset: up, safeUntil: 1 * time.Second, start: 3 * time.Second, allJoined: 5 * time.Second}
+	r := &restoreRecord{rev: 10, offset: up, safeUntil: 1 * time.Second, start: 3 * time.Second, allJoined: 5 * time.Second}
 	write := check.Op{Kind: check.Write, Path: "/a", ID: "w"}
 	with := func(o check.Op, call, back time.Duration, outcome check.Outcome, rev int64) check.Op {
 		o.Call = call * time.Second
@@ -40,7 +40,7 @@ func TestRestored(t *testing.T) {
 		{"a pinned reader before all nodes joined", with(stays, 3, 4, check.OK, 12), nil},
 		{"a pinned reader after all nodes joined", with(stays, 5, 6, check.OK, up+12), []check.Op{with(stays, 5, 6, check.OK, 12)}},
 	} {
-		e := &evidence{ops: []check.Op{c.op}}
+		e := &runData{ops: []check.Op{c.op}}
 		r.adjust(e, func(o check.Op) bool { return o.Client == 1 })
 		if !slices.EqualFunc(e.ops, c.want, func(a, b check.Op) bool { return a.String() == b.String() }) {
 			t.Errorf("%s: %v, want %v", c.name, e.ops, c.want)
@@ -87,20 +87,20 @@ func TestRestored(t *testing.T) {
 // TestServed finds clients that were served by the wrong history. The restored
 // store has revs from 1000 on. Other restores have revs from 500 and from 2000 on.
 func TestServed(t *testing.T) {
-	r := &restored{epoch: 7, rev: 10, offset: 1000, rivals: []int64{2000, 500}}
-	ops := func(revs ...int64) *evidence {
-		e := &evidence{}
+	r := &restoreRecord{epoch: 7, rev: 10, offset: 1000, rivals: []int64{2000, 500}}
+	ops := func(revs ...int64) *runData {
+		e := &runData{}
 		for _, rev := range revs {
 			e.ops = append(e.ops, check.Op{Kind: check.Read, Rev: rev})
 		}
 		return e
 	}
-	watch := func(epoch uint64, revs ...int64) *evidence {
+	watch := func(epoch uint64, revs ...int64) *runData {
 		w := recording{epoch: epoch}
 		for _, rev := range revs {
 			w.Items = append(w.Items, check.Item{Event: check.Event{Rev: rev}})
 		}
-		return &evidence{watched: []recording{w}}
+		return &runData{watched: []recording{w}}
 	}
 	others := ops(1001)
 	others.ops = append(others.ops, check.Op{Kind: check.Read, Client: 1, Rev: 12})
@@ -108,7 +108,7 @@ func TestServed(t *testing.T) {
 	list.ops = append(list.ops, check.Op{Kind: check.List, Files: []check.Event{{Rev: 3}}})
 	for _, c := range []struct {
 		name string
-		e    *evidence
+		e    *runData
 		ok   bool
 	}{
 		{"the old store, then the restored one", ops(3, 12, 1001, 0, 1012), true},
@@ -120,7 +120,7 @@ func TestServed(t *testing.T) {
 		{"a watch that moves to the restored store", watch(1, 3, 1001), true},
 		{"a watch that returns to the old store", watch(1, 1001, 3), false},
 		{"a watch of the old store by a client that knows the new epoch", watch(7, 3), false},
-		{"an observer of an earlier restore", &evidence{stretches: []check.Stretch{{Events: []check.Event{{Rev: 501}}}}}, false},
+		{"an observer of an earlier restore", &runData{segments: []check.WatchSegment{{Events: []check.Event{{Rev: 501}}}}}, false},
 	} {
 		if err := r.checkServed(c.e); (err == nil) != c.ok {
 			t.Errorf("%s: %v", c.name, err)

@@ -24,20 +24,20 @@ const (
 	reportEvery = 2
 )
 
-// ErrNothing means that this machine can't run any of the requested drills.
-var ErrNothing = errors.New("this machine can't run any of the drills")
+// ErrNoDrills means that this machine can't run any of the requested drills.
+var ErrNoDrills = errors.New("this machine can't run any of the drills")
 
-// errInvalid is the reason why a run proves nothing.
-type errInvalid struct{ why string }
+// invalidRunError is the reason why a run proves nothing.
+type invalidRunError struct{ why string }
 
-func (e errInvalid) Error() string { return e.why }
+func (e invalidRunError) Error() string { return e.why }
 
-// Conduct runs drills one after another, each on a new cluster, and checks the
+// Execute runs drills one after another, each on a new cluster, and checks the
 // results. The error is ctx's error, or describes invalid options. The report, if
 // it is not nil, has the finished runs even if there is an error.
-func Conduct(ctx context.Context, o Options) (*Report, error) {
+func Execute(ctx context.Context, o Options) (*Report, error) {
 	g, err := prepare(&o)
-	if errors.Is(err, ErrNothing) {
+	if errors.Is(err, ErrNoDrills) {
 		return g.report, err
 	} else if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func Conduct(ctx context.Context, o Options) (*Report, error) {
 
 // series holds the state of one call to Conduct.
 //
-// A run has one goroutine that executes the drill (testbed.RunSolo), and one for each
+// A run has one goroutine that executes the drill (testbed.RunStandalone), and one for each
 // caller, watcher and observer. They all stop before the run ends. Another goroutine
 // takes samples and calls Progress and Finished. Conduct waits for it.
 type series struct {
@@ -90,60 +90,60 @@ func prepare(o *Options) (*series, error) {
 }
 
 // selectDrills sets the drills to run and skips those that this machine can't run.
-func (g *series) selectDrills() error {
+func (s *series) selectDrills() error {
 	known := Drills()
-	for _, name := range g.o.Drills {
+	for _, name := range s.o.Drills {
 		if !slices.ContainsFunc(known, func(d Drill) bool { return d.Name == name }) {
 			return fmt.Errorf("there is no drill %q", name)
 		}
 	}
 	for _, d := range known {
 		switch {
-		case len(g.o.Drills) > 0 && !slices.Contains(g.o.Drills, d.Name):
+		case len(s.o.Drills) > 0 && !slices.Contains(s.o.Drills, d.Name):
 		case d.Missing != "":
-			g.report.Skipped = append(g.report.Skipped, Skip{d.Name, d.Missing})
-		case g.o.Old == "" && d.Name == upgradeName:
-			g.report.Skipped = append(g.report.Skipped, Skip{d.Name, needsOld})
-		case g.o.Keys && d.Name == "lost-replies":
-			g.report.Skipped = append(g.report.Skipped, Skip{d.Name, "replies are encrypted"})
+			s.report.Skipped = append(s.report.Skipped, Skip{d.Name, d.Missing})
+		case s.o.Old == "" && d.Name == upgradeName:
+			s.report.Skipped = append(s.report.Skipped, Skip{d.Name, needsOld})
+		case s.o.Keys && d.Name == "lost-replies":
+			s.report.Skipped = append(s.report.Skipped, Skip{d.Name, "replies are encrypted"})
 		default:
-			g.todo = append(g.todo, d)
+			s.todo = append(s.todo, d)
 		}
 	}
-	if len(g.todo) == 0 {
-		return ErrNothing
+	if len(s.todo) == 0 {
+		return ErrNoDrills
 	}
 	return nil
 }
 
 // createDir creates the directory for data and logs.
-func (g *series) createDir() error {
-	if g.o.Dir == "" {
+func (s *series) createDir() error {
+	if s.o.Dir == "" {
 		dir, err := os.MkdirTemp("", "doozer-drill-")
-		g.o.Dir = dir
-		g.scratch = true
+		s.o.Dir = dir
+		s.scratch = true
 		return err
 	}
-	if err := os.MkdirAll(g.o.Dir, 0o755); err != nil {
+	if err := os.MkdirAll(s.o.Dir, 0o755); err != nil {
 		return err
 	}
-	there, err := os.ReadDir(g.o.Dir)
+	there, err := os.ReadDir(s.o.Dir)
 	if err == nil && len(there) > 0 {
-		err = fmt.Errorf("%s is not empty", g.o.Dir)
+		err = fmt.Errorf("%s is not empty", s.o.Dir)
 	}
 	return err
 }
 
 // cleanUp removes a temporary directory unless a run has failed.
-func (g *series) cleanUp() {
-	if g.scratch && !slices.ContainsFunc(g.report.Runs, func(r Run) bool { return !r.Passed() }) {
-		os.RemoveAll(g.o.Dir)
+func (s *series) cleanUp() {
+	if s.scratch && !slices.ContainsFunc(s.report.Runs, func(r Run) bool { return !r.Passed() }) {
+		os.RemoveAll(s.o.Dir)
 	}
 }
 
 // reportProgress takes samples and calls Progress and Finished until over is
 // closed.
-func (g *series) reportProgress(over <-chan struct{}) {
+func (s *series) reportProgress(over <-chan struct{}) {
 	tick := time.NewTicker(sampleEvery)
 	defer tick.Stop()
 	for n := 0; ; n++ {
@@ -153,18 +153,18 @@ func (g *series) reportProgress(over <-chan struct{}) {
 		case <-over:
 			last = true
 		}
-		p := g.meter.sample()
-		g.mu.Lock()
-		done := g.done
-		g.done = nil
-		g.mu.Unlock()
+		p := s.meter.sample()
+		s.mu.Lock()
+		done := s.done
+		s.done = nil
+		s.mu.Unlock()
 		for _, r := range done {
-			if g.o.Finished != nil {
-				g.o.Finished(r)
+			if s.o.Finished != nil {
+				s.o.Finished(r)
 			}
 		}
-		if g.o.Progress != nil && (n%reportEvery == 0 || last) {
-			g.o.Progress(p)
+		if s.o.Progress != nil && (n%reportEvery == 0 || last) {
+			s.o.Progress(p)
 		}
 		if last {
 			return
@@ -174,16 +174,16 @@ func (g *series) reportProgress(over <-chan struct{}) {
 
 // runAll runs each drill once, or one drill after another until Options.For has
 // passed.
-func (g *series) runAll(ctx context.Context) error {
-	seed := g.o.Seed
+func (s *series) runAll(ctx context.Context) error {
+	seed := s.o.Seed
 	for i := 0; ; i++ {
-		if i >= len(g.todo) && (g.o.For == 0 || g.meter.now() >= g.o.For) {
+		if i >= len(s.todo) && (s.o.For == 0 || s.meter.now() >= s.o.For) {
 			return nil
 		}
-		if g.o.For > 0 && i > 0 && g.meter.now() >= g.o.For {
+		if s.o.For > 0 && i > 0 && s.meter.now() >= s.o.For {
 			return nil
 		}
-		if err := g.runDrill(ctx, g.todo[i%len(g.todo)], i, seed); err != nil {
+		if err := s.runDrill(ctx, s.todo[i%len(s.todo)], i, seed); err != nil {
 			return err
 		}
 		seed = nextSeed(seed)
@@ -199,17 +199,17 @@ func nextSeed(s uint64) uint64 {
 }
 
 // runDrill runs a drill until a run is valid, and adds the result to the report.
-func (g *series) runDrill(ctx context.Context, d Drill, number int, seed uint64) error {
+func (s *series) runDrill(ctx context.Context, d Drill, number int, seed uint64) error {
 	for try := 1; ; try++ {
-		dir := filepath.Join(g.o.Dir, fmt.Sprintf("%03d-%s-%d", number+1, d.Name, try))
-		r, err := g.attempt(ctx, d, seed, try, dir)
+		dir := filepath.Join(s.o.Dir, fmt.Sprintf("%03d-%s-%d", number+1, d.Name, try))
+		r, err := s.attempt(ctx, d, seed, try, dir)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		var invalid errInvalid
+		var invalid invalidRunError
 		switch {
 		case errors.As(err, &invalid):
-			g.report.Invalid = append(g.report.Invalid, Skip{d.Name, invalid.why})
+			s.report.Invalid = append(s.report.Invalid, Skip{d.Name, invalid.why})
 			if try < attempts {
 				os.RemoveAll(dir)
 				continue
@@ -218,47 +218,47 @@ func (g *series) runDrill(ctx context.Context, d Drill, number int, seed uint64)
 		case err != nil:
 			return err
 		}
-		if r.Passed() && !g.o.Keep {
+		if r.Passed() && !s.o.Keep {
 			os.RemoveAll(dir)
 		} else {
 			r.Dir = dir
 		}
-		g.report.Runs = append(g.report.Runs, r)
-		g.meter.finished(r)
-		g.mu.Lock()
-		g.done = append(g.done, r)
-		g.mu.Unlock()
+		s.report.Runs = append(s.report.Runs, r)
+		s.meter.finished(r)
+		s.mu.Lock()
+		s.done = append(s.done, r)
+		s.mu.Unlock()
 		return nil
 	}
 }
 
-// attempt runs a drill once. try counts from 1. The error is errInvalid, or the
+// attempt runs a drill once. try counts from 1. The error is invalidRunError, or the
 // reason why dir can't be created. Problems with the cluster are failed checks
 // instead.
-func (g *series) attempt(ctx context.Context, d Drill, seed uint64, try int, dir string) (Run, error) {
-	t := &trial{series: g, drill: d, try: try, run: Run{Drill: d.Name, Seed: seed, Nodes: g.o.Nodes}}
+func (s *series) attempt(ctx context.Context, d Drill, seed uint64, try int, dir string) (Run, error) {
+	t := &trial{series: s, drill: d, try: try, run: Run{Drill: d.Name, Seed: seed, Nodes: s.o.Nodes}}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return t.run, err
 	}
-	defer g.meter.setDrill("", false)
-	err := testbed.RunSolo(d.Name, dir, g.logf, func(tb testbed.TB) { t.execute(ctx, tb, dir) })
+	defer s.meter.setDrill("", false)
+	err := testbed.RunStandalone(d.Name, dir, s.logf, func(tb testbed.TB) { t.execute(ctx, tb, dir) })
 	c := Check{Name: "processes", OK: err == nil, Detail: "no node exited unexpectedly or panicked, and all nodes are running again"}
 	if err != nil {
 		c.Detail = err.Error()
 	}
 	t.run.Checks = append(t.run.Checks, c)
-	t.run.To = g.meter.now()
+	t.run.To = s.meter.now()
 	if t.invalid != "" && t.run.Passed() {
-		return t.run, errInvalid{t.invalid}
+		return t.run, invalidRunError{t.invalid}
 	}
-	if !t.run.Passed() || g.o.Keep {
+	if !t.run.Passed() || s.o.Keep {
 		t.saveHistory(dir)
 	}
 	return t.run, nil
 }
 
-func (g *series) logf(format string, args ...any) {
-	if g.o.Log != nil {
-		g.o.Log(fmt.Sprintf("%8.3f ", g.meter.now().Seconds()) + fmt.Sprintf(format, args...))
+func (s *series) logf(format string, args ...any) {
+	if s.o.Log != nil {
+		s.o.Log(fmt.Sprintf("%8.3f ", s.meter.now().Seconds()) + fmt.Sprintf(format, args...))
 	}
 }

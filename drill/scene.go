@@ -15,34 +15,34 @@ import (
 )
 
 // step injects one fault. It runs on the run's goroutine.
-type step func(*scene)
+type step func(*runEnv)
 
-// setting holds the configuration of the cluster in a run.
-type setting struct {
-	history    int64 // number of revs that nodes keep
-	checkpoint int64 // bytes of log between checkpoints
-	replies    *replyLoser
-	args       []string // additional arguments of every node
+// clusterSettings holds the configuration of the cluster in a run.
+type clusterSettings struct {
+	history         int64 // number of revs that nodes keep
+	checkpointBytes int64 // bytes of log between checkpoints
+	replies         *replyDropper
+	args            []string // additional arguments of every node
 	// newer and older are Options.Binary and Options.Old. Nodes start with binary.
 	newer, older, binary string
-	// tmpfs is the number of nodes whose data is on a small file system. They are
+	// tmpfsNodes is the number of nodes whose data is on a small file system. They are
 	// the last nodes.
-	tmpfs int
+	tmpfsNodes int
 }
 
-// scene holds a cluster, the current faults and the functions that heal them. Only
+// runEnv holds a cluster, the current faults and the functions that heal them. Only
 // the run's goroutine uses it.
-type scene struct {
+type runEnv struct {
 	ctx      context.Context
-	c        *testbed.Cluster
-	r        *rand.Rand
+	cluster  *testbed.Cluster
+	rand     *rand.Rand
 	seed     uint64
-	o        *setting
+	settings *clusterSettings
 	now      func() time.Duration // since the start of the report
 	hold     time.Duration
 	meter    *meter
 	load     *load
-	watchers *watchers
+	watchers *watcherPool
 	log      func(format string, args ...any)
 
 	faults []Fault
@@ -57,32 +57,32 @@ type scene struct {
 	clientsCutOff bool
 	// lastLeader is the result of the last call to leader.
 	lastLeader *testbed.Node
-	// restored is set after the cluster was restored from a backup or recovered
+	// lastRestore is set after the cluster was restored from a backup or recovered
 	// from one node.
-	restored *restored
-	// companionClients are the clients that companions opened. After a restore,
+	lastRestore *restoreRecord
+	// appClients are the clients that companions opened. After a restore,
 	// they must receive the new timeline.
-	companionClients []*client.Client
+	appClients []*client.Client
 }
 
 // addFault records a fault. heal calls undo to end it.
-func (x *scene) addFault(kind string, undo func(), format string, args ...any) {
+func (x *runEnv) addFault(kind string, undo func(), format string, args ...any) {
 	i := len(x.faults)
 	x.faults = append(x.faults, Fault{Kind: kind, What: fmt.Sprintf(format, args...), From: x.now()})
 	x.log("fault: %s", x.faults[i].What)
-	x.meter.setFault(x.current())
+	x.meter.setFault(x.currentFaults())
 	x.beginPhase()
 	x.undo = append(x.undo, func() {
 		if undo != nil {
 			undo()
 		}
 		x.faults[i].To = x.now()
-		x.meter.setFault(x.current())
+		x.meter.setFault(x.currentFaults())
 	})
 }
 
-// current describes the current faults. It returns "" while there are no faults.
-func (x *scene) current() string {
+// currentFaults describes the current faults. It returns "" while there are no faults.
+func (x *runEnv) currentFaults() string {
 	var all []string
 	for _, f := range x.faults {
 		if f.To == 0 {
@@ -93,7 +93,7 @@ func (x *scene) current() string {
 }
 
 // heal ends all faults.
-func (x *scene) heal() {
+func (x *runEnv) heal() {
 	for len(x.undo) > 0 {
 		last := x.undo[len(x.undo)-1]
 		x.undo = x.undo[:len(x.undo)-1]
@@ -107,7 +107,7 @@ func (x *scene) heal() {
 }
 
 // addCheck records the result of a check.
-func (x *scene) addCheck(name string, err error, format string, args ...any) {
+func (x *runEnv) addCheck(name string, err error, format string, args ...any) {
 	c := Check{Name: name, OK: err == nil, Detail: fmt.Sprintf(format, args...)}
 	if err != nil {
 		c.Detail = err.Error()
@@ -116,42 +116,44 @@ func (x *scene) addCheck(name string, err error, format string, args ...any) {
 }
 
 // wait waits while the load continues. It fails the run if the context is canceled.
-func (x *scene) wait(d time.Duration) { x.noError(sleep.For(x.ctx, d)) }
+func (x *runEnv) wait(d time.Duration) { x.noError(sleep.For(x.ctx, d)) }
 
 // noError fails the run if err is not nil. It is for calls that no fault affects.
-func (x *scene) noError(err error) {
-	x.c.TB().Helper()
+func (x *runEnv) noError(err error) {
+	x.cluster.TB().Helper()
 	if err != nil {
-		x.c.TB().Fatalf("%v", err)
+		x.cluster.TB().Fatalf("%v", err)
 	}
 }
 
 // must is noError for a call that also returns a rev.
-func (x *scene) must(_ int64, err error) {
-	x.c.TB().Helper()
+func (x *runEnv) must(_ int64, err error) {
+	x.cluster.TB().Helper()
 	x.noError(err)
 }
 
 // waitRandom waits for a random time up to most, so that faults hit nodes at any
 // point in their work.
-func (x *scene) waitRandom(most time.Duration) { x.wait(time.Duration(x.r.Int64N(int64(most)) + 1)) }
+func (x *runEnv) waitRandom(most time.Duration) {
+	x.wait(time.Duration(x.rand.Int64N(int64(most)) + 1))
+}
 
 // leaderWait bounds the wait for a leader. During a fault there may be no leader.
 const leaderWait = 3 * time.Second
 
 // leader returns the current leader, or a random node if there is no leader.
-func (x *scene) leader() *testbed.Node {
-	x.lastLeader = x.c.LeaderWithin(leaderWait)
+func (x *runEnv) leader() *testbed.Node {
+	x.lastLeader = x.cluster.LeaderWithin(leaderWait)
 	if x.lastLeader != nil {
 		return x.lastLeader
 	}
-	all := x.c.Nodes()
-	return all[x.r.IntN(len(all))]
+	all := x.cluster.Nodes()
+	return all[x.rand.IntN(len(all))]
 }
 
 // label returns the name of n, and whether it was the leader at the last call to
 // leader.
-func (x *scene) label(n *testbed.Node) string {
+func (x *runEnv) label(n *testbed.Node) string {
 	if n == x.lastLeader {
 		return n.Name + " (leader)"
 	}
@@ -159,30 +161,30 @@ func (x *scene) label(n *testbed.Node) string {
 }
 
 // follower returns a random node that is not the leader.
-func (x *scene) follower() *testbed.Node {
-	o := x.c.Others(x.leader())
-	return o[x.r.IntN(len(o))]
+func (x *runEnv) follower() *testbed.Node {
+	o := x.cluster.Others(x.leader())
+	return o[x.rand.IntN(len(o))]
 }
 
 // randomNodes returns n nodes in random order. They may include the leader.
-func (x *scene) randomNodes(n int) []*testbed.Node {
+func (x *runEnv) randomNodes(n int) []*testbed.Node {
 	x.leader()
-	all := x.c.Nodes()
+	all := x.cluster.Nodes()
 	var out []*testbed.Node
-	for _, i := range x.r.Perm(len(all))[:n] {
+	for _, i := range x.rand.Perm(len(all))[:n] {
 		out = append(out, all[i])
 	}
 	return out
 }
 
 // majority returns the number of nodes that form a majority.
-func (x *scene) majority() int { return len(x.c.Nodes())/2 + 1 }
+func (x *runEnv) majority() int { return len(x.cluster.Nodes())/2 + 1 }
 
 // mustServe reports whether the cluster must be able to serve clients. This
 // requires that clients can reach it, and that a majority of nodes are connected,
 // directly or through each other.
-func (x *scene) mustServe() bool {
-	for _, n := range x.c.Nodes() {
+func (x *runEnv) mustServe() bool {
+	for _, n := range x.cluster.Nodes() {
 		if !x.down[n.Name] && len(x.connectedTo(n)) >= x.majority() {
 			return !x.clientsCutOff
 		}
@@ -192,11 +194,11 @@ func (x *scene) mustServe() bool {
 
 // connectedTo returns n and the running nodes to which it has a path. A link counts
 // only if both directions work, as TCP requires.
-func (x *scene) connectedTo(n *testbed.Node) []*testbed.Node {
+func (x *runEnv) connectedTo(n *testbed.Node) []*testbed.Node {
 	found := []*testbed.Node{n}
 	for i := 0; i < len(found); i++ {
 		from := found[i].Name
-		for _, to := range x.c.Nodes() {
+		for _, to := range x.cluster.Nodes() {
 			cut := x.cut[[2]string{from, to.Name}] || x.cut[[2]string{to.Name, from}]
 			if !cut && !x.down[to.Name] && !slices.Contains(found, to) {
 				found = append(found, to)
@@ -213,19 +215,19 @@ const overlap = 150 * time.Millisecond
 
 // checkServing waits until writes that began after the fault have succeeded, if the
 // cluster must be able to serve clients.
-func (x *scene) checkServing() {
+func (x *runEnv) checkServing() {
 	if !x.mustServe() {
 		return
 	}
-	x.await("writes continue while a majority is connected: "+x.current(), func() bool { return x.load.fresh.Load() > 0 })
+	x.await("writes continue while a majority is connected: "+x.currentFaults(), func() bool { return x.load.writesSinceFault.Load() > 0 })
 	x.wait(overlap)
-	x.addCheck("serves", nil, "writes continued: %s", x.current())
+	x.addCheck("serves", nil, "writes continued: %s", x.currentFaults())
 }
 
-// listening reports whether a majority of nodes accept client connections.
-func (x *scene) listening() bool {
+// majorityListens reports whether a majority of nodes accept client connections.
+func (x *runEnv) majorityListens() bool {
 	n := 0
-	for _, node := range x.c.Nodes() {
+	for _, node := range x.cluster.Nodes() {
 		if c, err := net.DialTimeout("tcp", node.Listen(), time.Second); err == nil {
 			c.Close()
 			n++

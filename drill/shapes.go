@@ -5,46 +5,46 @@ import (
 	"slices"
 )
 
-// shape selects the directions to cut between nodes 0 to n-1. cut(i, j) means that
+// cutShape selects the directions to cut between nodes 0 to n-1. cut(i, j) means that
 // messages from i to j are lost. Node 0 is the leader.
-type shape struct {
+type cutShape struct {
 	name string
 	cut  func(i, j int) bool
 }
 
 // both returns a shape that cuts each selected link in both directions.
-func both(name string, cut func(i, j int) bool) shape {
-	return shape{name, func(i, j int) bool { return cut(i, j) || cut(j, i) }}
+func both(name string, cut func(i, j int) bool) cutShape {
+	return cutShape{name, func(i, j int) bool { return cut(i, j) || cut(j, i) }}
 }
 
 // fixed returns a function that always selects s.
-func fixed(s shape) func(*scene, int) shape { return func(*scene, int) shape { return s } }
+func fixed(s cutShape) func(*runEnv, int) cutShape { return func(*runEnv, int) cutShape { return s } }
 
 // oneOf returns a function that selects a random shape from all.
-func oneOf(all ...shape) func(*scene, int) shape {
-	return func(x *scene, _ int) shape { return all[x.r.IntN(len(all))] }
+func oneOf(all ...cutShape) func(*runEnv, int) cutShape {
+	return func(x *runEnv, _ int) cutShape { return all[x.rand.IntN(len(all))] }
 }
 
 var (
 	leaderAlone = both("leader cut off", func(i, j int) bool { return i == 0 })
 	// When this follower returns, it must not disturb the others.
 	followerAlone = both("follower cut off", func(i, j int) bool { return i == 1 })
-	leaderMute    = shape{"messages from the leader lost", func(i, j int) bool { return i == 0 }}
-	leaderDeaf    = shape{"messages to the leader lost", func(i, j int) bool { return j == 0 }}
-	followerMute  = shape{"messages from a follower lost", func(i, j int) bool { return i == 1 }}
-	followerDeaf  = shape{"messages to a follower lost", func(i, j int) bool { return j == 1 }}
+	leaderMute    = cutShape{"messages from the leader lost", func(i, j int) bool { return i == 0 }}
+	leaderDeaf    = cutShape{"messages to the leader lost", func(i, j int) bool { return j == 0 }}
+	followerMute  = cutShape{"messages from a follower lost", func(i, j int) bool { return i == 1 }}
+	followerDeaf  = cutShape{"messages to a follower lost", func(i, j int) bool { return j == 1 }}
 	leaderAndOne  = both("leader and one follower apart", func(i, j int) bool { return i == 0 && j == 1 })
 	twoFollowers  = both("two followers apart", func(i, j int) bool { return i == 1 && j == 2 })
-	oneCantHear   = shape{"messages from the leader to one follower lost", func(i, j int) bool { return i == 0 && j == 1 }}
-	oneNotHeard   = shape{"messages from one follower to the leader lost", func(i, j int) bool { return i == 1 && j == 0 }}
+	oneCantHear   = cutShape{"messages from the leader to one follower lost", func(i, j int) bool { return i == 0 && j == 1 }}
+	oneNotHeard   = cutShape{"messages from one follower to the leader lost", func(i, j int) bool { return i == 1 && j == 0 }}
 	allApart      = both("every link cut", func(i, j int) bool { return true })
 )
 
 // halves splits the nodes into a majority and a minority. The leader may be in
 // either part.
-func halves(x *scene, n int) shape {
-	minority := 1 + x.r.IntN(n/2)
-	inLeader := x.r.IntN(2) == 0
+func halves(x *runEnv, n int) cutShape {
+	minority := 1 + x.rand.IntN(n/2)
+	inLeader := x.rand.IntN(2) == 0
 	small := func(i int) bool {
 		if inLeader {
 			return i < minority
@@ -56,40 +56,40 @@ func halves(x *scene, n int) shape {
 }
 
 // bridge splits the nodes into two halves that share one random node.
-func bridge(x *scene, n int) shape {
-	at := x.r.IntN(n)
+func bridge(x *runEnv, n int) cutShape {
+	at := x.rand.IntN(n)
 	side := func(i int) int { return ((i - at + n) % n) * 2 / (n + 1) }
 	return both(fmt.Sprintf("bridge of %d nodes", n), func(i, j int) bool { return i != at && j != at && side(i) != side(j) })
 }
 
 // ring connects every node only to its two neighbors.
-func ring(x *scene, n int) shape {
+func ring(x *runEnv, n int) cutShape {
 	return both("ring", func(i, j int) bool { d := (i - j + n) % n; return d != 1 && d != n-1 })
 }
 
 // oneWayRing lets every node send only to the next node. It is the ring for three
 // nodes, where ring cuts nothing.
-func oneWayRing(x *scene, n int) shape {
-	return shape{"one-way ring", func(i, j int) bool { return (j-i+n)%n != 1 }}
+func oneWayRing(x *runEnv, n int) cutShape {
+	return cutShape{"one-way ring", func(i, j int) bool { return (j-i+n)%n != 1 }}
 }
 
 // chain connects every node only to the previous and the next node.
-func chain(x *scene, n int) shape {
+func chain(x *runEnv, n int) cutShape {
 	return both("chain", func(i, j int) bool { return i-j > 1 })
 }
 
 // star connects all nodes only to node 1, which is a follower.
-func star(x *scene, n int) shape {
+func star(x *runEnv, n int) cutShape {
 	return both("star", func(i, j int) bool { return i != 1 && j != 1 })
 }
 
 // anyShape cuts a random set of links or of single directions.
-func anyShape(x *scene, n int) shape { return shapeOf(n, x.r.Uint64(), x.r.IntN(2) == 0) }
+func anyShape(x *runEnv, n int) cutShape { return shapeOf(n, x.rand.Uint64(), x.rand.IntN(2) == 0) }
 
 // shapeOf returns a shape for n nodes that is encoded in the bits of an integer
 // (which). Each set bit cuts a link between two nodes if whole is true, and
 // otherwise one direction.
-func shapeOf(n int, which uint64, whole bool) shape {
+func shapeOf(n int, which uint64, whole bool) cutShape {
 	bits := map[[2]int]bool{}
 	k := 0
 	for i := range n {
@@ -101,7 +101,7 @@ func shapeOf(n int, which uint64, whole bool) shape {
 			k++
 		}
 	}
-	s := shape{"any directions", func(i, j int) bool { return bits[[2]int{i, j}] }}
+	s := cutShape{"any directions", func(i, j int) bool { return bits[[2]int{i, j}] }}
 	if whole {
 		return both("any links", s.cut)
 	}
@@ -111,14 +111,14 @@ func shapeOf(n int, which uint64, whole bool) shape {
 // everyShape returns all different shapes for n nodes. Shapes that differ only in
 // the numbers of the followers count as equal. For 3 nodes it includes every set of
 // directions, and for 5 nodes every set of links.
-func everyShape(n int) []shape {
+func everyShape(n int) []cutShape {
 	whole := n > 3
 	bits := n * (n - 1)
 	if whole {
 		bits /= 2
 	}
 	seen := map[uint64]bool{}
-	var all []shape
+	var all []cutShape
 	for which := uint64(1); which < 1<<bits; which++ {
 		s := shapeOf(n, which, whole)
 		if key := s.key(n); !seen[key] {
@@ -132,7 +132,7 @@ func everyShape(n int) []shape {
 
 // key returns the same value for shapes that differ only in the numbers of nodes 1
 // to n-1.
-func (s shape) key(n int) uint64 {
+func (s cutShape) key(n int) uint64 {
 	least := ^uint64(0)
 	order := make([]int, n)
 	for i := range order {

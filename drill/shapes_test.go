@@ -10,7 +10,7 @@ import (
 )
 
 // directions returns the number of one-way connections that s cuts between n nodes.
-func directions(s shape, n int) int {
+func directions(s cutShape, n int) int {
 	cut := 0
 	for i := range n {
 		for j := range n {
@@ -23,10 +23,10 @@ func directions(s shape, n int) int {
 }
 
 func TestShapes(t *testing.T) {
-	x := &scene{r: rand.New(rand.NewPCG(1, 2))}
+	x := &runEnv{rand: rand.New(rand.NewPCG(1, 2))}
 	for _, n := range []int{3, 5} {
 		for name, c := range map[string]struct {
-			s    shape
+			s    cutShape
 			want int
 		}{
 			"leader alone":     {leaderAlone, 2 * (n - 1)},
@@ -56,7 +56,7 @@ func TestShapes(t *testing.T) {
 }
 
 func TestHalvesLeaveAMajority(t *testing.T) {
-	x := &scene{r: rand.New(rand.NewPCG(1, 2))}
+	x := &runEnv{rand: rand.New(rand.NewPCG(1, 2))}
 	for range 50 {
 		for _, n := range []int{3, 5} {
 			s := halves(x, n)
@@ -147,15 +147,15 @@ func TestSeedsDiffer(t *testing.T) {
 // passed nor failed.
 func TestVerdictNeedsEveryRev(t *testing.T) {
 	at := func(rev int64) check.Event { return check.Event{Path: "/h/1", Value: "v", Rev: rev, ID: "0.1"} }
-	e := &evidence{stretches: []check.Stretch{{From: "a", Events: []check.Event{at(1)}}, {From: "b", Events: []check.Event{at(3)}}}, rev: 3}
-	if checks, holes := e.verdict(); len(holes) != 1 || len(checks) != 0 {
+	e := &runData{segments: []check.WatchSegment{{From: "a", Events: []check.Event{at(1)}}, {From: "b", Events: []check.Event{at(3)}}}, rev: 3}
+	if checks, holes := e.runChecks(); len(holes) != 1 || len(checks) != 0 {
 		t.Errorf("%v, %v", checks, holes)
 	}
 	// A change that no client wrote fails the run.
-	e.stretches = []check.Stretch{{From: "a", Events: []check.Event{at(1)}}}
+	e.segments = []check.WatchSegment{{From: "a", Events: []check.Event{at(1)}}}
 	e.rev = 1
 	e.trees = map[string][]check.Event{"a": {at(1)}}
-	checks, _ := e.verdict()
+	checks, _ := e.runChecks()
 	failed := map[string]bool{}
 	for _, c := range checks {
 		failed[c.Name] = !c.OK
@@ -184,7 +184,7 @@ func TestWidened(t *testing.T) {
 func TestServes(t *testing.T) {
 	for name, c := range map[string]struct {
 		nodes int
-		s     shape
+		s     cutShape
 		down  []int
 		want  bool
 	}{
@@ -203,8 +203,8 @@ func TestServes(t *testing.T) {
 		"star of three":         {3, star(nil, 3), nil, true},
 		"star of five":          {5, star(nil, 5), nil, true},
 	} {
-		x := &scene{c: testbed.Named(c.nodes), down: map[string]bool{}, cut: map[[2]string]bool{}}
-		nodes := x.c.Nodes()
+		x := &runEnv{cluster: testbed.NamesOnly(c.nodes), down: map[string]bool{}, cut: map[[2]string]bool{}}
+		nodes := x.cluster.Nodes()
 		for i, n := range nodes {
 			for j, m := range nodes {
 				x.cut[[2]string{n.Name, m.Name}] = i != j && c.s.cut(i, j)

@@ -15,45 +15,45 @@ import (
 const refusedStatus = 2
 
 // selector returns the nodes that a step affects.
-type selector func(*scene) []*testbed.Node
+type selector func(*runEnv) []*testbed.Node
 
 // these selects the given nodes.
 func these(nodes ...*testbed.Node) selector {
-	return func(*scene) []*testbed.Node { return nodes }
+	return func(*runEnv) []*testbed.Node { return nodes }
 }
 
-func theLeader(x *scene) []*testbed.Node { return []*testbed.Node{x.leader()} }
+func theLeader(x *runEnv) []*testbed.Node { return []*testbed.Node{x.leader()} }
 
-func aFollower(x *scene) []*testbed.Node { return []*testbed.Node{x.follower()} }
+func aFollower(x *runEnv) []*testbed.Node { return []*testbed.Node{x.follower()} }
 
-func anyNode(x *scene) []*testbed.Node { return x.randomNodes(1) }
+func anyNode(x *runEnv) []*testbed.Node { return x.randomNodes(1) }
 
-func aMajority(x *scene) []*testbed.Node { return x.randomNodes(x.majority()) }
+func aMajority(x *runEnv) []*testbed.Node { return x.randomNodes(x.majority()) }
 
 // aMinority returns the leader and as many followers as the cluster can lose with
 // it.
-func aMinority(x *scene) []*testbed.Node {
+func aMinority(x *runEnv) []*testbed.Node {
 	all := []*testbed.Node{x.leader()}
-	others := x.c.Others(all[0])
-	for _, i := range x.r.Perm(len(others))[:len(others)/2-1] {
+	others := x.cluster.Others(all[0])
+	for _, i := range x.rand.Perm(len(others))[:len(others)/2-1] {
 		all = append(all, others[i])
 	}
 	return all
 }
 
-func everyNode(x *scene) []*testbed.Node { x.leader(); return x.c.Nodes() }
+func everyNode(x *runEnv) []*testbed.Node { x.leader(); return x.cluster.Nodes() }
 
 // leaderLast returns all nodes. Faults begin one after another and end in reverse order,
 // so the leader never has the fault alone, which would be a reason to give way.
-func leaderLast(x *scene) []*testbed.Node {
+func leaderLast(x *runEnv) []*testbed.Node {
 	leader := x.leader()
-	return append(x.c.Others(leader), leader)
+	return append(x.cluster.Others(leader), leader)
 }
 
 // kill kills nodes with SIGKILL. It signals all nodes before it waits for them.
 // They are started again later.
 func kill(w selector) step {
-	return func(x *scene) {
+	return func(x *runEnv) {
 		nodes := notDown(x, w(x))
 		for _, n := range nodes {
 			n.Signal(syscall.SIGKILL)
@@ -69,7 +69,7 @@ func kill(w selector) step {
 // terminate stops nodes with SIGTERM. It signals all nodes before it waits for
 // them. They are started again later.
 func terminate(w selector) step {
-	return func(x *scene) {
+	return func(x *runEnv) {
 		nodes := notDown(x, w(x))
 		for _, n := range nodes {
 			n.Signal(syscall.SIGTERM)
@@ -83,7 +83,7 @@ func terminate(w selector) step {
 }
 
 // checkTerminated checks the exit status of a node after SIGTERM.
-func (x *scene) checkTerminated(n *testbed.Node, status int) {
+func (x *runEnv) checkTerminated(n *testbed.Node, status int) {
 	var err error
 	if status != 0 {
 		err = fmt.Errorf("node %s exited with status %d after SIGTERM:\n%s", n.Name, status, n.Tail(20))
@@ -93,7 +93,7 @@ func (x *scene) checkTerminated(n *testbed.Node, status int) {
 
 // pause pauses processes with SIGSTOP and resumes them later.
 func pause(w selector) step {
-	return func(x *scene) {
+	return func(x *runEnv) {
 		for _, n := range notDown(x, w(x)) {
 			n.Pause()
 			x.markDown(n)
@@ -103,18 +103,18 @@ func pause(w selector) step {
 }
 
 // markDown records that n can't serve.
-func (x *scene) markDown(n *testbed.Node) { x.down[n.Name] = true }
+func (x *runEnv) markDown(n *testbed.Node) { x.down[n.Name] = true }
 
 // notDown returns the nodes that are not marked as down.
-func notDown(x *scene, nodes []*testbed.Node) []*testbed.Node {
+func notDown(x *runEnv, nodes []*testbed.Node) []*testbed.Node {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n *testbed.Node) bool { return x.down[n.Name] })
 }
 
-// rolling restarts one node after another with SIGTERM, as the manual says.
-func rolling(x *scene) {
+// rollingRestart restarts one node after another with SIGTERM, as the manual says.
+func rollingRestart(x *runEnv) {
 	x.leader()
-	for _, n := range x.c.Nodes() {
-		x.c.WaitMayStop()
+	for _, n := range x.cluster.Nodes() {
+		x.cluster.WaitMayStop()
 		x.addFault("terminate", nil, "restart %s", x.label(n))
 		n.Term()
 		n.Start()
@@ -127,23 +127,23 @@ func rolling(x *scene) {
 
 // repeat runs steps and heals their faults, several times with short breaks.
 func repeat(times int, steps ...step) step {
-	return func(x *scene) {
+	return func(x *runEnv) {
 		for range times {
 			for _, s := range steps {
 				s(x)
 			}
 			x.waitRandom(700 * time.Millisecond)
 			x.heal()
-			x.ready()
+			x.awaitReady()
 			x.waitRandom(200 * time.Millisecond)
 		}
 	}
 }
 
-// ready waits until every running node is ready, except those that are marked as
+// awaitReady waits until every running node is ready, except those that are marked as
 // down.
-func (x *scene) ready() {
-	for _, n := range x.c.Nodes() {
+func (x *runEnv) awaitReady() {
+	for _, n := range x.cluster.Nodes() {
 		if n.Running() && !x.down[n.Name] {
 			n.WaitReady()
 		}
@@ -151,11 +151,11 @@ func (x *scene) ready() {
 }
 
 // delay waits for a random time between two steps.
-func delay(most time.Duration) step { return func(x *scene) { x.waitRandom(most) } }
+func delay(most time.Duration) step { return func(x *runEnv) { x.waitRandom(most) } }
 
-// wiped removes a node's data. The node must refuse to start until the data is
+// wipeFollower removes a node's data. The node must refuse to start until the data is
 // back.
-func wiped(x *scene) {
+func wipeFollower(x *runEnv) {
 	n := x.follower()
 	n.Kill()
 	x.markDown(n)
@@ -166,28 +166,28 @@ func wiped(x *scene) {
 	x.checkRefused(n.Name+" without its data", n.ExitStatus(), n.Output(), n.Name)
 }
 
-// swapped starts a node with its own data but the name of another node. It must
+// startUnderOtherName starts a node with its own data but the name of another node. It must
 // refuse to start.
-func swapped(x *scene) {
+func startUnderOtherName(x *runEnv) {
 	n := x.follower()
-	other := x.c.Others(n)[0]
+	other := x.cluster.Others(n)[0]
 	n.Kill()
 	x.markDown(n)
 	x.addFault("swapped", func() { n.Start() }, "%s started as %s", x.label(n), other.Name)
 	args := n.Args()
 	args[slices.Index(args, "--name")+1] = other.Name
-	status, out, err := x.c.RunOnce(args, n.LogPath()+".swapped")
+	status, out, err := x.cluster.RunOnce(args, n.LogPath()+".swapped")
 	x.noError(err)
 	x.checkRefused(fmt.Sprintf("%s as %s", n.Name, other.Name), status, out, regexp.QuoteMeta(n.DataDir()))
 }
 
 // checkRefused checks that a process refused to serve and gave the reason.
-func (x *scene) checkRefused(what string, status int, out, words string) {
+func (x *runEnv) checkRefused(what string, status int, out, words string) {
 	x.checkExit(what, status, refusedStatus, out, words)
 }
 
 // checkExit checks the exit status of a process, and that its output matches words.
-func (x *scene) checkExit(what string, status, want int, out, words string) {
+func (x *runEnv) checkExit(what string, status, want int, out, words string) {
 	var err error
 	switch {
 	case status != want:

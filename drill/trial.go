@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// warmOps and calmOps are the numbers of operations required before the first
+	// warmUpOps and opsAfterHealing are the numbers of operations required before the first
 	// fault and after healing.
-	warmOps = 300
-	calmOps = 300
+	warmUpOps       = 300
+	opsAfterHealing = 300
 	// hangLimit bounds every wait in a drill. Only a hang exceeds it.
 	hangLimit = 60 * time.Second
 )
@@ -40,16 +40,16 @@ type trial struct {
 // execute starts a cluster, runs the drill on it and checks the results.
 func (t *trial) execute(ctx context.Context, tb testbed.TB, dir string) {
 	r := rand.New(rand.NewPCG(t.run.Seed, nextSeed(t.run.Seed)))
-	o := randomSetting(r)
+	o := randomSettings(r)
 	o.newer, o.older, o.binary = t.o.Binary, t.o.Old, t.o.Binary
 	if t.drill.setUp != nil {
 		t.drill.setUp(o)
 	}
 	o.history = widenHistory(o.history, t.try)
-	t.logf("%s: %d nodes, seed %d, history %d, checkpoints every %d bytes", t.drill.Name, t.o.Nodes, t.run.Seed, o.history, o.checkpoint)
+	t.logf("%s: %d nodes, seed %d, history %d, checkpoints every %d bytes", t.drill.Name, t.o.Nodes, t.run.Seed, o.history, o.checkpointBytes)
 	start := testbed.Options{
 		Binary: o.binary, Nodes: t.o.Nodes, Dir: dir, Proxy: true, ClientProxy: true, Keys: t.o.Keys,
-		History: o.history, CheckpointBytes: o.checkpoint, LoseReply: o.replies.lose, BeforeStart: o.mount, Args: o.args,
+		History: o.history, CheckpointBytes: o.checkpointBytes, LoseReply: o.replies.shouldDrop, BeforeStart: o.mount, Args: o.args,
 	}
 	if t.o.Keys {
 		start.LoseReply = nil // it can't read encrypted replies
@@ -68,8 +68,8 @@ func (t *trial) execute(ctx context.Context, tb testbed.TB, dir string) {
 	}
 	t.meter.setDrill(t.drill.Name, true)
 	t.run.From = t.meter.now()
-	x := &scene{
-		ctx: ctx, c: c, seed: t.run.Seed, r: r, o: o, now: t.meter.now, hold: t.o.Hold, meter: t.meter, log: t.logf,
+	x := &runEnv{
+		ctx: ctx, cluster: c, seed: t.run.Seed, rand: r, settings: o, now: t.meter.now, hold: t.o.Hold, meter: t.meter, log: t.logf,
 		load: startLoad(c, t.meter, r, o.history), down: map[string]bool{}, cut: map[[2]string]bool{},
 	}
 	w, err := startWatchers(c, x.load, r)
@@ -82,16 +82,16 @@ func (t *trial) execute(ctx context.Context, tb testbed.TB, dir string) {
 	}
 	t.injectFaults(x)
 	t.recover(x)
-	t.judge(x, observers, w)
+	t.collectAndCheck(x, observers, w)
 }
 
-// randomSetting returns random settings for the nodes. Some have a history and a
+// randomSettings returns random settings for the nodes. Some have a history and a
 // log so short that watches and followers fall behind them.
-func randomSetting(r *rand.Rand) *setting {
-	return &setting{
-		history:    []int64{40, 100, 300, 2000}[r.IntN(4)],
-		checkpoint: []int64{32 << 10, 128 << 10, 4 << 20}[r.IntN(3)],
-		replies:    &replyLoser{every: 5},
+func randomSettings(r *rand.Rand) *clusterSettings {
+	return &clusterSettings{
+		history:         []int64{40, 100, 300, 2000}[r.IntN(4)],
+		checkpointBytes: []int64{32 << 10, 128 << 10, 4 << 20}[r.IntN(3)],
+		replies:         &replyDropper{every: 5},
 	}
 }
 
@@ -105,21 +105,21 @@ func widenHistory(history int64, try int) int64 {
 }
 
 // await waits until ok returns true. It fails the run after hangLimit.
-func (x *scene) await(what string, ok func() bool) {
+func (x *runEnv) await(what string, ok func() bool) {
 	for deadline := time.Now().Add(hangLimit); !ok(); x.wait(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			x.c.TB().Fatalf("condition not met within %v: %s; %s", hangLimit, what, x.c.StatusLine(x.c.Status()))
+			x.cluster.TB().Fatalf("condition not met within %v: %s; %s", hangLimit, what, x.cluster.StatusLine(x.cluster.Status()))
 		}
 	}
 }
 
 // warmUp runs the load without faults for a while. It returns false if the load is
 // too low to prove anything.
-func (t *trial) warmUp(x *scene) bool {
+func (t *trial) warmUp(x *runEnv) bool {
 	start := time.Now()
 	from := x.load.done.Load()
 	x.await("the load starts", func() bool {
-		return x.load.done.Load() >= from+warmOps || time.Since(start) > warmOps*time.Second/time.Duration(t.o.MinRate)
+		return x.load.done.Load() >= from+warmUpOps || time.Since(start) > warmUpOps*time.Second/time.Duration(t.o.MinRate)
 	})
 	if rate := float64(x.load.done.Load()-from) / time.Since(start).Seconds(); rate < t.o.MinRate {
 		t.invalid = fmt.Sprintf("%.0f operations/s before the first fault, less than %.0f", rate, t.o.MinRate)
@@ -130,12 +130,12 @@ func (t *trial) warmUp(x *scene) bool {
 
 // injectFaults runs the drill's steps, and leaves the faults in place for Hold.
 // Writes must continue while a majority of nodes is connected.
-func (t *trial) injectFaults(x *scene) {
-	t.run.Harmed = t.meter.now()
+func (t *trial) injectFaults(x *runEnv) {
+	t.run.Injected = t.meter.now()
 	for _, s := range t.drill.steps {
 		s(x)
 	}
-	x.load.resetFresh()
+	x.load.resetWritesSinceFault()
 	x.wait(t.o.Hold)
 	if len(x.undo) == 0 {
 		return // all faults have ended
@@ -144,18 +144,18 @@ func (t *trial) injectFaults(x *scene) {
 }
 
 // recover heals all faults and waits until the cluster is back to normal.
-func (t *trial) recover(x *scene) {
+func (t *trial) recover(x *runEnv) {
 	healed := x.load.history.Now()
 	x.heal()
 	t.run.Healed = t.meter.now()
 	after := x.load.history.Now()
-	x.load.resetFresh()
-	x.await("a majority of nodes accept connections", x.listening)
+	x.load.resetWritesSinceFault()
+	x.await("a majority of nodes accept connections", x.majorityListens)
 	t.run.Starting = x.load.history.Now() - after
 	x.phases[len(x.phases)-1].began += t.run.Starting // a process that starts can't serve yet
-	x.ready()
-	target := x.load.done.Load() + calmOps
-	x.await("the load continues after healing", func() bool { return x.load.fresh.Load() > 0 && x.load.done.Load() >= target })
+	x.awaitReady()
+	target := x.load.done.Load() + opsAfterHealing
+	x.await("the load continues after healing", func() bool { return x.load.writesSinceFault.Load() > 0 && x.load.done.Load() >= target })
 	stopped := x.load.history.Now()
 	t.meter.setDrill(t.drill.Name, false)
 	t.ops = x.load.finish()
@@ -166,9 +166,9 @@ func (t *trial) recover(x *scene) {
 
 // measure computes the outage, the recovery time and the latencies of a run. It
 // ignores the time after stopped, when the load was ending.
-func (t *trial) measure(x *scene, healing, healed, stopped time.Duration) {
+func (t *trial) measure(x *runEnv, healing, healed, stopped time.Duration) {
 	offset := t.run.Healed - healed // between the clocks of the report and the history
-	from := t.run.Harmed - offset
+	from := t.run.Injected - offset
 	began, gap := check.WidestGap(t.ops, from, stopped)
 	t.run.OutageFrom, t.run.Outage = began+offset, gap
 	t.run.Recovery = math.MaxInt64
@@ -196,45 +196,45 @@ func (t *trial) measure(x *scene, healing, healed, stopped time.Duration) {
 	t.run.Before, t.run.During = latency(before), latency(during)
 }
 
-// judge collects the evidence after all nodes agree, and runs the checks.
-func (t *trial) judge(x *scene, observers []*observer, w *watchers) {
+// collectAndCheck collects the evidence after all nodes agree, and runs the checks.
+func (t *trial) collectAndCheck(x *runEnv, observers []*observer, w *watcherPool) {
 	t.run.Faults = x.faults
-	if err := x.c.Equal(hangLimit); err != nil {
+	if err := x.cluster.Equal(hangLimit); err != nil {
 		x.addCheck("equal nodes", err, "")
 	}
-	e := &evidence{
-		ops:           t.ops,
-		history:       x.o.history,
-		hasCompanions: len(x.companionClients) > 0,
-		trees:         map[string][]check.Event{},
-		windows:       map[string][]check.Event{},
+	e := &runData{
+		ops:       t.ops,
+		keptRevs:  x.settings.history,
+		hasApps:   len(x.appClients) > 0,
+		trees:     map[string][]check.Event{},
+		histories: map[string][]check.Event{},
 	}
-	for _, s := range x.c.Status() {
+	for _, s := range x.cluster.Status() {
 		e.rev = max(e.rev, s.Rev)
 		t.report.Version = s.Version
 	}
-	for _, n := range x.c.Nodes() {
-		e.trees[n.Name], e.windows[n.Name] = stateOf(x.c, w.libOf(n), e.rev)
+	for _, n := range x.cluster.Nodes() {
+		e.trees[n.Name], e.histories[n.Name] = stateOf(x.cluster, w.clientOf(n), e.rev)
 	}
 	e.watched = w.finish(e.rev)
 	top := max(e.rev, newest(e.watched)) // the cluster may have written since e.rev was read
 	x.await("the observers have received all committed changes", func() bool {
 		for _, o := range observers {
-			if slices.Contains(x.c.Nodes(), o.node) && o.markedRev() < top {
+			if slices.Contains(x.cluster.Nodes(), o.node) && o.markedRev() < top {
 				return false
 			}
 		}
 		return true
 	})
 	for _, o := range observers {
-		e.stretches = append(e.stretches, o.recorded()...)
+		e.segments = append(e.segments, o.recorded()...)
 	}
 	t.count(x, e)
-	if x.restored != nil {
-		x.addCheck("no other history", x.restored.checkServed(e), "no client that had reached the restored store was served by another one")
-		x.restored.adjust(e, x.load.isPinned)
+	if x.lastRestore != nil {
+		x.addCheck("no other history", x.lastRestore.checkServed(e), "no client that had reached the restored store was served by another one")
+		x.lastRestore.adjust(e, x.load.isPinned)
 	}
-	checks, holes := e.verdict()
+	checks, holes := e.runChecks()
 	if len(holes) > 0 {
 		t.invalid = fmt.Sprintf("no watch received %d revs, the first is %d", len(holes), holes[0])
 	}
@@ -289,7 +289,7 @@ func historyOf(ctx context.Context, cl *client.Client, rev int64) (window []chec
 }
 
 // count adds up what the watches received, and the snapshots that nodes installed.
-func (t *trial) count(x *scene, e *evidence) {
+func (t *trial) count(x *runEnv, e *runData) {
 	for _, w := range e.watched {
 		t.run.Streams++
 		if w.TooLate != 0 {
@@ -304,7 +304,7 @@ func (t *trial) count(x *scene, e *evidence) {
 			}
 		}
 	}
-	for _, n := range x.c.Nodes() {
+	for _, n := range x.cluster.Nodes() {
 		t.run.Snapshots += strings.Count(n.Tail(math.MaxInt), "snapshot installed")
 	}
 }

@@ -13,9 +13,9 @@ type Drill struct {
 	// steps inject the faults. Each step also defines how its fault is healed.
 	steps []step
 	// needs are the requirements on the machine.
-	needs []need
+	needs []requirement
 	// setUp, if not nil, changes the settings of the cluster.
-	setUp func(*setting)
+	setUp func(*clusterSettings)
 }
 
 // Options configures a run of drills. Zero values mean the defaults.
@@ -99,8 +99,8 @@ type Run struct {
 	Seed  uint64 // of this run only
 	// From is the start of the load, Harmed the start of the first fault, Healed
 	// the end of the last fault, and To the end of the checks.
-	From, Harmed, Healed, To time.Duration
-	Faults                   []Fault
+	From, Injected, Healed, To time.Duration
+	Faults                     []Fault
 	// Outage is the longest time without a successful write, and OutageFrom its
 	// start, or 0 if there was no outage. Recovery is the time from Healed to the
 	// next successful write.

@@ -22,7 +22,7 @@ const (
 )
 
 // startOld starts the nodes with the old program, and with short logs.
-func startOld(s *setting) {
+func startOld(s *clusterSettings) {
 	smallLog(s)
 	s.binary = s.older
 }
@@ -32,33 +32,33 @@ func startOld(s *setting) {
 // downgrades all nodes, and upgrades them again. A node that is being downgraded
 // stays down until it needs a snapshot, so that an old program receives a snapshot
 // from a new one.
-func upgrade(x *scene) {
+func upgrade(x *runEnv) {
 	from := x.load.history.Now()
-	nodes := shuffled(x, slices.Clone(x.c.Nodes()))
+	nodes := shuffled(x, slices.Clone(x.cluster.Nodes()))
 	for i, n := range nodes {
-		x.replace(n, x.o.newer, "new")
+		x.replace(n, x.settings.newer, "new")
 		if i == 0 {
-			x.replace(n, x.o.older, "old")
-			x.replace(n, x.o.newer, "new")
+			x.replace(n, x.settings.older, "old")
+			x.replace(n, x.settings.newer, "new")
 		}
 	}
 	for _, n := range nodes {
-		x.replace(n, x.o.older, "old")
+		x.replace(n, x.settings.older, "old")
 	}
 	for _, n := range nodes {
-		x.replace(n, x.o.newer, "new")
+		x.replace(n, x.settings.newer, "new")
 	}
 	x.addCheck("clients", x.load.failures(from), "no call failed that had enough time to reach another node")
 }
 
 // replace stops a node and starts another program with its data.
-func (x *scene) replace(n *testbed.Node, bin, version string) {
-	x.c.WaitMayStop()
+func (x *runEnv) replace(n *testbed.Node, bin, version string) {
+	x.cluster.WaitMayStop()
 	x.leader()
 	x.addFault("replace", nil, "%s switches to the %s doozerd", x.label(n), version)
 	x.checkTerminated(n, n.Term())
 	if version == "old" {
-		outrun(x)
+		awaitSnapshotNeeded(x)
 	}
 	n.Use(bin)
 	n.Restart()

@@ -45,19 +45,19 @@ var watchGlobs = []string{everything, hotGlob, sessionGlob, hotDir + "/**", hotD
 // recording has the data that one watch received.
 type recording struct {
 	check.Recording
-	who    string
-	mirror bool
-	whole  bool   // the watch lasts until the end of the run, not for a turn
-	epoch  uint64 // epoch that the client knew at the start; 0 without the client library
-	err    error  // why it ended, if that was not expected
+	who           string
+	mirror        bool
+	lastsWholeRun bool   // the watch lasts until the end of the run, not for a turn
+	epoch         uint64 // epoch that the client knew at the start; 0 without the client library
+	err           error  // why it ended, if that was not expected
 }
 
-// watchers runs watches that start at various revs, at one node after another.
-type watchers struct {
-	load  *load
-	c     *testbed.Cluster
-	nodes []*testbed.Node
-	libs  []*client.Client // one client for each node; the client prefers that node
+// watcherPool runs watches that start at various revs, at one node after another.
+type watcherPool struct {
+	load    *load
+	c       *testbed.Cluster
+	nodes   []*testbed.Node
+	clients []*client.Client // one client for each node; the client prefers that node
 
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -70,12 +70,12 @@ type watchers struct {
 	recs []recording // guarded by mu
 }
 
-func startWatchers(c *testbed.Cluster, l *load, r *rand.Rand) (*watchers, error) {
-	w := &watchers{load: l, c: c, nodes: c.Nodes()}
+func startWatchers(c *testbed.Cluster, l *load, r *rand.Rand) (*watcherPool, error) {
+	w := &watcherPool{load: l, c: c, nodes: c.Nodes()}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	c.TB().Cleanup(w.stop)
 	for _, n := range w.nodes {
-		w.libs = append(w.libs, c.ClientOf(c.URI(n), client.WithTargetFirst(), client.WithoutWait()))
+		w.clients = append(w.clients, c.ClientOf(c.URI(n), client.WithTargetFirst(), client.WithoutWait()))
 	}
 	conns := map[string]*grpc.ClientConn{}
 	for _, n := range w.nodes {
@@ -108,18 +108,18 @@ func startWatchers(c *testbed.Cluster, l *load, r *rand.Rand) (*watchers, error)
 	return w, nil
 }
 
-// libOf returns a client that prefers n. n may have joined after the watchers
+// clientOf returns a client that prefers n. n may have joined after the watchers
 // started.
-func (w *watchers) libOf(n *testbed.Node) *client.Client {
+func (w *watcherPool) clientOf(n *testbed.Node) *client.Client {
 	if i := slices.Index(w.nodes, n); i >= 0 {
-		return w.libs[i]
+		return w.clients[i]
 	}
 	return w.c.ClientOf(w.c.URI(n), client.WithTargetFirst(), client.WithoutWait())
 }
 
 // finish waits until every watch has delivered all changes up to rev, and returns
 // all recordings.
-func (w *watchers) finish(rev int64) []recording {
+func (w *watcherPool) finish(rev int64) []recording {
 	w.target.Store(rev)
 	t := time.AfterFunc(finishLimit, w.cancel)
 	defer t.Stop()
@@ -129,14 +129,14 @@ func (w *watchers) finish(rev int64) []recording {
 	return w.recs
 }
 
-func (w *watchers) stop() {
+func (w *watcherPool) stop() {
 	w.cancel()
 	w.running.Wait()
 }
 
 // mayEnd reports whether a watch that has reached rev may end. Before all writes
 // have finished, that depends only on the time.
-func (w *watchers) mayEnd(rev int64, until time.Time) bool {
+func (w *watcherPool) mayEnd(rev int64, until time.Time) bool {
 	if t := w.target.Load(); t != 0 {
 		return rev >= t
 	}
@@ -145,7 +145,7 @@ func (w *watchers) mayEnd(rev int64, until time.Time) bool {
 
 // save adds a recording unless it is empty. It always returns true, so that the
 // watcher continues.
-func (w *watchers) save(r recording) bool {
+func (w *watcherPool) save(r recording) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(r.Items) > 0 || r.err != nil || r.TooLate != 0 {
@@ -156,7 +156,7 @@ func (w *watchers) save(r recording) bool {
 
 // newTurn returns a random end time for a watch, and its context. The context is
 // canceled shortly after that time, unless all writes have finished by then.
-func (w *watchers) newTurn(r *rand.Rand) (context.Context, context.CancelFunc, time.Time) {
+func (w *watcherPool) newTurn(r *rand.Rand) (context.Context, context.CancelFunc, time.Time) {
 	d := maxTurn/8 + time.Duration(r.Int64N(int64(maxTurn)))
 	ctx, cancel := context.WithCancel(w.ctx)
 	t := time.AfterFunc(d+2*progressEach, func() {
@@ -169,7 +169,7 @@ func (w *watchers) newTurn(r *rand.Rand) (context.Context, context.CancelFunc, t
 
 // begin chooses the start of a watch: a rev near the newest one, a snapshot, or the
 // current rev.
-func (w *watchers) begin(r *rand.Rand, rec *recording) {
+func (w *watcherPool) begin(r *rand.Rand, rec *recording) {
 	rec.Glob = watchGlobs[r.IntN(len(watchGlobs))]
 	switch n := r.IntN(10); {
 	case n < 2:
@@ -183,7 +183,7 @@ func (w *watchers) begin(r *rand.Rand, rec *recording) {
 }
 
 // recordStream records one watch that uses the protocol directly.
-func (w *watchers) recordStream(r *rand.Rand, name string, conn *grpc.ClientConn) bool {
+func (w *watcherPool) recordStream(r *rand.Rand, name string, conn *grpc.ClientConn) bool {
 	rec := recording{who: name}
 	w.begin(r, &rec)
 	ctx, cancel, until := w.newTurn(r)
@@ -220,14 +220,14 @@ func (w *watchers) recordStream(r *rand.Rand, name string, conn *grpc.ClientConn
 }
 
 // waitToRetry waits a moment before the next stream.
-func (w *watchers) waitToRetry(ctx context.Context) bool {
+func (w *watcherPool) waitToRetry(ctx context.Context) bool {
 	_ = sleep.For(ctx, redialEvery) // ctx is only that of one turn
 	return true
 }
 
 // hangError returns an error if the watch was canceled because it did not deliver
 // all changes.
-func (w *watchers) hangError(rev int64) error {
+func (w *watcherPool) hangError(rev int64) error {
 	if w.ctx.Err() == nil || w.target.Load() == 0 {
 		return nil
 	}
@@ -260,7 +260,7 @@ func itemsOf(res *doozerpb.WatchResponse) []check.Item {
 
 // recordLibrary records one watch of the client library that gets an error when it
 // misses changes.
-func (w *watchers) recordLibrary(r *rand.Rand, name string) bool {
+func (w *watcherPool) recordLibrary(r *rand.Rand, name string) bool {
 	rec := recording{who: name}
 	w.begin(r, &rec)
 	rec.Snapshot = false
@@ -271,34 +271,36 @@ func (w *watchers) recordLibrary(r *rand.Rand, name string) bool {
 	if r.IntN(3) == 0 {
 		opts = append(opts, client.Local())
 	}
-	return w.record(r, w.anyLib(r), rec, opts)
+	return w.record(r, w.anyClient(r), rec, opts)
 }
 
 // recordMirror records one watch of the client library that begins with a snapshot.
 // It lasts for a turn, or until the end of the run if whole is true.
-func (w *watchers) recordMirror(r *rand.Rand, name string, whole bool) bool {
-	rec := recording{who: name, mirror: true, whole: whole}
+func (w *watcherPool) recordMirror(r *rand.Rand, name string, whole bool) bool {
+	rec := recording{who: name, mirror: true, lastsWholeRun: whole}
 	rec.Glob = watchGlobs[r.IntN(len(watchGlobs))]
 	rec.Snapshot = true
-	return w.record(r, w.anyLib(r), rec, []client.WatchOption{client.Snapshot()})
+	return w.record(r, w.anyClient(r), rec, []client.WatchOption{client.Snapshot()})
 }
 
 // startMirror records a watch of all files through cl, until the end of the run.
-func (w *watchers) startMirror(cl *client.Client, name string, seed uint64) {
-	rec := recording{who: name, mirror: true, whole: true}
+func (w *watcherPool) startMirror(cl *client.Client, name string, seed uint64) {
+	rec := recording{who: name, mirror: true, lastsWholeRun: true}
 	rec.Glob, rec.Snapshot = everything, true
 	w.running.Go(func() { w.record(rand.New(rand.NewPCG(seed, seed)), cl, rec, []client.WatchOption{client.Snapshot()}) })
 }
 
-// anyLib returns the client of a random node.
-func (w *watchers) anyLib(r *rand.Rand) *client.Client { return w.libs[r.IntN(len(w.libs))] }
+// anyClient returns the client of a random node.
+func (w *watcherPool) anyClient(r *rand.Rand) *client.Client {
+	return w.clients[r.IntN(len(w.clients))]
+}
 
 // record records a watch through cl.
-func (w *watchers) record(r *rand.Rand, cl *client.Client, rec recording, opts []client.WatchOption) bool {
+func (w *watcherPool) record(r *rand.Rand, cl *client.Client, rec recording, opts []client.WatchOption) bool {
 	rec.epoch = cl.Epoch()
 	ctx, cancel, until := w.newTurn(r)
 	defer cancel()
-	if rec.whole {
+	if rec.lastsWholeRun {
 		ctx = w.ctx
 		until = time.Now().Add(time.Hour)
 	}

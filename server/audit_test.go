@@ -24,7 +24,7 @@ func TestAudit(t *testing.T) {
 	metrics := NewMetrics()
 	n := startOn(t, quota.Limits{}, bufconn.Listen(1<<20), func(c *Config) {
 		c.Metrics = metrics
-		c.Credentials.Identify = func(credentials.AuthInfo) access.Shown { return access.Shown{} }
+		c.Credentials.Identify = func(credentials.AuthInfo) access.ProvenCredentials { return access.ProvenCredentials{} }
 		c.Audit = func(n audit.Notice) {
 			mu.Lock()
 			defer mu.Unlock()

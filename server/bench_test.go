@@ -206,7 +206,7 @@ func (s *loopStream) RecvMsg(m any) error {
 }
 
 func (s *loopStream) SendMsg(m any) error {
-	m.(*wire.Encoded).Parts.Free()
+	m.(*wire.EncodedMessage).Parts.Free()
 	return nil
 }
 

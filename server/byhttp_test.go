@@ -28,14 +28,14 @@ var overHTTP = map[string]bool{
 
 // byHTTP sends a request to the handler of the HTTP API. It returns code -1 if HTTP
 // has no equivalent of the request.
-func byHTTP(ctx context.Context, conn from, m protoreflect.MethodDescriptor, req proto.Message) ([]proto.Message, doozerpb.Code) {
+func byHTTP(ctx context.Context, conn testCaller, m protoreflect.MethodDescriptor, req proto.Message) ([]proto.Message, doozerpb.Code) {
 	method, target, head, body := httpForm(req)
 	if !overHTTP[string(m.Name())] || method == "" {
 		return nil, -1
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	h := httpapi.New(httpapi.Config{Node: conn.n.Local(), Caller: func(r *http.Request) (context.Context, error) {
+	h := httpapi.New(httpapi.Config{Node: conn.n.InProcessAPI(), Caller: func(r *http.Request) (context.Context, error) {
 		return WithCaller(r.Context(), &net.TCPAddr{}, credentials.TLSInfo{}, r.Header.Get("Authorization")), nil
 	}})
 	r := httptest.NewRequestWithContext(ctx, method, target, strings.NewReader(body))

@@ -27,10 +27,10 @@ const (
 // caller is a kind of caller. It presents the token "secret" if it has a rule.
 type caller struct {
 	rule  string
-	until time.Duration // from now, when the token expires; 0 means never
-	token string        // replaces the token of the rule
-	basic bool          // over HTTP, the token is a password
-	shown access.Shown  // by its connection
+	until time.Duration            // from now, when the token expires; 0 means never
+	token string                   // replaces the token of the rule
+	basic bool                     // over HTTP, the token is a password
+	shown access.ProvenCredentials // by its connection
 
 	// may implements its rights as simply as possible. It is nil for a caller without rights.
 	may func(need, what string) bool
@@ -41,8 +41,8 @@ type caller struct {
 func callers() map[string]caller {
 	const all = "Join Wish Who Backup"
 	anything := func(string, string) bool { return true }
-	node := func(member bool) access.Shown {
-		return access.Shown{Founder: "node b", Member: func() bool { return member }}
+	node := func(member bool) access.ProvenCredentials {
+		return access.ProvenCredentials{Founder: "node b", IsMember: func() bool { return member }}
 	}
 	return map[string]caller{
 		"lines":         {rule: webRule, may: webMay, operator: "Who"},
@@ -75,9 +75,9 @@ func lockMay(need, what string) bool {
 func allFilesMay(need, what string) bool { return need != "write" || !strings.HasPrefix(what, "/ctl/") }
 
 // start starts a node with some files, and connects to it as c.
-func (c caller) start(t *testing.T) from {
+func (c caller) start(t *testing.T) testCaller {
 	n := startOn(t, quota.Limits{}, bufconn.Listen(1<<20), func(cfg *Config) {
-		cfg.Credentials.Identify = func(credentials.AuthInfo) access.Shown { return c.shown }
+		cfg.Credentials.Identify = func(credentials.AuthInfo) access.ProvenCredentials { return c.shown }
 	})
 	// No request deletes /app/z and /s/z, so /app and /s remain directories.
 	for _, path := range []string{"/app/r/x", "/app/w/x", "/app/z", "/s/x", "/s/y", "/s/z", othersSession, othersEntry} {
@@ -148,7 +148,7 @@ func TestEveryMethodChecks(t *testing.T) {
 
 // checkRequests sends random requests of each method. It returns the number of
 // rejections by method and way.
-func (c caller) checkRequests(t *testing.T, conn from, rounds int) map[string]int {
+func (c caller) checkRequests(t *testing.T, conn testCaller, rounds int) map[string]int {
 	const seed = 24
 	r := rand.New(rand.NewPCG(seed, 0))
 	ctx := testContext(t)
@@ -157,7 +157,7 @@ func (c caller) checkRequests(t *testing.T, conn from, rounds int) map[string]in
 		for _, m := range requestsOf() {
 			req, asked := newRequest(r, m)
 			may, undecided := c.expects(asked)
-			for name, by := range ways {
+			for name, by := range requestPaths {
 				answers, code := by(ctx, conn, m, proto.Clone(req))
 				ill := code == doozerpb.Code_BAD_REQUEST || code == doozerpb.Code_READ_ONLY || code == doozerpb.Code_NOENT && m.Name() == "Stat"
 				if code == doozerpb.Code_DENIED {

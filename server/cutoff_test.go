@@ -108,7 +108,7 @@ func TestAgeOfSlowNode(t *testing.T) {
 				f.held = true
 			})
 			synctest.Sleep(4 * time.Second)
-			if age := n.age(); (age > time.Second) != want {
+			if age := n.ageWithoutQuorum(); (age > time.Second) != want {
 				t.Errorf("node 1 with the leader %d has the age %v", leader, age)
 			}
 			n.c.set(func(f *fakeConsensus) { f.held = false })

@@ -15,12 +15,12 @@ type backlog struct {
 	// Owned by the sender. Reads are performed again when there is room, since their results
 	// would keep deleted values in memory.
 	responses []wire.Response
-	reads     []read
+	reads     []readRequest
 
-	// due is set when the sender can receive from room without waiting. It gets nil if it
+	// roomReady is set when the sender can receive from room without waiting. It gets nil if it
 	// comes too late.
-	due  atomic.Bool
-	room chan *quota.Reservation
+	roomReady atomic.Bool
+	room      chan *quota.Reservation
 }
 
 // backlogFor returns the backlog of d. A new backlog waits for enough room for a.
@@ -28,21 +28,21 @@ func (d *doStream) backlogFor(a *wire.Response) *backlog {
 	if d.backlog == nil {
 		b := &backlog{room: make(chan *quota.Reservation)}
 		n := d.fullRoom(a.EncodedSize())
-		d.s.wg.Go(func() { d.supply(b, n) }) // exits when the handler returns, or earlier
+		d.s.wg.Go(func() { d.awaitBacklogRoom(b, n) }) // exits when the handler returns, or earlier
 		d.backlog = b
 	}
 	return d.backlog
 }
 
-// supply waits for n bytes of room, and offers them to the sender. It withdraws the offer if the
+// awaitBacklogRoom waits for n bytes of room, and offers them to the sender. It withdraws the offer if the
 // sender is blocked by its own client, because nothing guards room that has no message yet.
-func (d *doStream) supply(b *backlog, n int) {
+func (d *doStream) awaitBacklogRoom(b *backlog, n int) {
 	defer close(b.room)
 	room := d.share.NewReservation()
 	if room.Await(d.ctx, n) != nil {
 		return
 	}
-	b.due.Store(true)
+	b.roomReady.Store(true)
 	d.signal()
 	select {
 	case b.room <- room:
@@ -55,7 +55,7 @@ func (d *doStream) supply(b *backlog, n int) {
 
 // postponeRead adds r, whose result a has found no room, to the backlog. It refuses r if the
 // backlog has half of the requests that the stream may have, since heartbeats need some too.
-func (d *doStream) postponeRead(r read, a *wire.Response) {
+func (d *doStream) postponeRead(r readRequest, a *wire.Response) {
 	b := d.backlogFor(a)
 	if 2*len(b.reads) >= d.s.limits.StreamRequests {
 		refusal := r.response()
@@ -66,14 +66,14 @@ func (d *doStream) postponeRead(r read, a *wire.Response) {
 	b.reads = append(b.reads, r)
 }
 
-// resume sends as much of the backlog as there is room for. The outgoing message must be empty.
-func (d *doStream) resume() error {
+// sendBacklog sends as much of the backlog as there is room for. The outgoing message must be empty.
+func (d *doStream) sendBacklog() error {
 	b := d.backlog
-	if b == nil || !b.due.Load() {
+	if b == nil || !b.roomReady.Load() {
 		return nil
 	}
 	d.backlog = nil
-	d.outRoom.Take(<-b.room)
+	d.outRoom.TakeFrom(<-b.room)
 	defer d.outRoom.Release()
 	d.dataAge = d.s.dataAge(d.readsLocally)
 	if err := d.writeResponses(b.responses); err != nil {

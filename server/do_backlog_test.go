@@ -57,13 +57,13 @@ func TestSmallReadsDoNotWaitForSlowReaders(t *testing.T) {
 
 	var value []byte
 	web := WithCaller(ctx, &net.TCPAddr{}, nil, "")
-	err := n.Local().List(web, &doozerpb.ListRequest{Glob: "/small", Values: true}, func(m *doozerpb.ListResponse) error {
+	err := n.InProcessAPI().List(web, &doozerpb.ListRequest{Glob: "/small", Values: true}, func(m *doozerpb.ListResponse) error {
 		value = m.Files[0].Value
 		return nil
 	})
 	check("List at the web port", value, err)
 	value = nil
-	err = n.Local().Log(web, &doozerpb.LogRequest{Glob: "/small"}, func(m *doozerpb.LogResponse) error {
+	err = n.InProcessAPI().Log(web, &doozerpb.LogRequest{Glob: "/small"}, func(m *doozerpb.LogResponse) error {
 		value = m.Events[0].Value
 		return nil
 	})
@@ -76,7 +76,7 @@ func TestWebPortCanRefuseToWait(t *testing.T) {
 	w := httptest.NewRecorder()
 	client := transfer.NewResponse(ctx, w, w, time.Hour)
 	client.BeforeWait = func() error { return errors.New("too many") }
-	err := n.Local().List(transfer.WithResponse(ctx, client), &doozerpb.ListRequest{Glob: "/large", Values: true}, nil)
+	err := n.InProcessAPI().List(transfer.WithResponse(ctx, client), &doozerpb.ListRequest{Glob: "/large", Values: true}, nil)
 	if err == nil || ctx.Err() != nil {
 		t.Errorf("List returned %v, and its context %v; want an error without a wait", err, ctx.Err())
 	}
@@ -93,7 +93,7 @@ func TestHeartbeatsOvertakeLargeResponses(t *testing.T) {
 	conflict := setReq(gets+1, "/large", "")
 	conflict.GetSet().If = &doozerpb.If{Kind: doozerpb.If_MISSING}
 	d.send(conflict)
-	poll.Until(t, "a large response to wait", held.Blocks)
+	poll.Until(t, "a large response to wait", held.BlocksOthers)
 	for _, small := range []*doozerpb.Request{setReq(100, "/session", "beat"), getReq(101, "/small")} {
 		if a := d.do(small)[0]; a.Tag != small.Tag || a.GetError() != nil {
 			t.Fatalf("request %d got response %d, %v", small.Tag, a.Tag, a.GetError())
@@ -132,7 +132,7 @@ func TestBlockedSenderKeepsNoRoom(t *testing.T) {
 	n, held := startCrowded(t, quota.Limits{ResponseStall: time.Millisecond})
 	held.Release()
 	d := &doStream{s: n.Server, ctx: testContext(t), share: n.shares.Of(access.Permit{})}
-	d.supply(&backlog{room: make(chan *quota.Reservation)}, 1<<20)
+	d.awaitBacklogRoom(&backlog{room: make(chan *quota.Reservation)}, 1<<20)
 	if d.ctx.Err() != nil || !held.Try(2<<20) {
 		t.Error("room that the sender has not taken is still reserved")
 	}

@@ -10,21 +10,21 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// intake is the receiving half of a doStream. Only the receiver's goroutine uses
+// doReceiver is the receiving half of a doStream. Only the receiver's goroutine uses
 // it. Its fields keep state between requests or messages.
-type intake struct {
+type doReceiver struct {
 	d   *doStream
 	now int64 // time at which the message was received, by Server.clock
 
-	req       wire.Request
-	cmd       store.Command
-	remaining int        // bytes of the message that are not yet decoded
-	message   quota.Hold // for the message, while it waits for room
+	req         wire.Request
+	cmd         store.Command
+	remaining   int               // bytes of the message that are not yet decoded
+	messageHold quota.RequestHold // for the message, while it waits for room
 
 	// share and limit are the share and the rate limit that the caller had when the
 	// message arrived.
-	share *quota.Share
-	limit int
+	share     *quota.Share
+	rateLimit int
 
 	// writeSlab and dataSlab provide memory for many writes with one allocation.
 	// The garbage collector frees a slab with the last write that uses it.
@@ -34,184 +34,184 @@ type intake struct {
 	// writes contains the message's writes that are not yet proposed. global
 	// contains the reads that need a confirmation by a majority and share a
 	// ReadIndex call. local contains the reads that can be performed right away.
-	writes        []*consensus.Proposal
-	global, local *readGroup
+	writes                  []*consensus.Proposal
+	quorumReads, localReads *readGroup
 }
 
 // process handles the requests of one DoRequest. It blocks while the stream has too
-// many requests in flight. It returns an error if the message can't be decoded or
+// many requests dr flight. It returns an error if the message can't be decoded or
 // the stream's context ends.
-func (in *intake) process(msg []byte) error {
-	in.now = in.d.s.clock()
-	if in.d.s.gate.Keyed() {
-		permit := in.d.s.machine.Permit(in.d.who)
-		in.share = in.d.s.shares.Of(permit)
-		in.limit = permit.Limit()
+func (dr *doReceiver) process(msg []byte) error {
+	dr.now = dr.d.s.clock()
+	if dr.d.s.admission.HasKeys() {
+		permit := dr.d.s.machine.Permit(dr.d.who)
+		dr.share = dr.d.s.shares.Of(permit)
+		dr.rateLimit = permit.Limit()
 	}
 	size := len(msg)
-	defer in.finish(size)
+	defer dr.finishMessage(size)
 	for {
-		in.remaining = len(msg)
-		rest, ok, err := wire.PeekRequest(msg, &in.req)
+		dr.remaining = len(msg)
+		rest, ok, err := wire.PeekRequest(msg, &dr.req)
 		if err != nil || !ok {
 			return err
 		}
 		msg = rest
-		refusal, err := in.admit(size)
+		refusal, err := dr.admit(size)
 		if err != nil {
 			return err
 		}
-		in.d.s.metrics.inFlight.Add(1)
+		dr.d.s.metrics.inFlight.Add(1)
 		if refusal != nil {
-			in.respond(&in.req, wire.Response{Err: refusal})
-		} else if err := in.req.Decode(); err != nil {
-			in.d.release(1, in.req.Size)
+			dr.respond(&dr.req, wire.Response{Err: refusal})
+		} else if err := dr.req.Decode(); err != nil {
+			dr.d.release(1, dr.req.Size)
 			return err
 		} else {
-			in.serve(&in.req)
+			dr.serve(&dr.req)
 		}
 	}
 }
 
-// admit waits until the stream has room for in.req, and counts it. If the node has no memory for
+// admit waits until the stream has room for dr.req, and counts it. If the node has no memory for
 // the request, it must be answered with refusal. While it waits, the whole message of size
 // bytes counts too.
-func (in *intake) admit(size int) (refusal *doozerpb.Error, err error) {
+func (dr *doReceiver) admit(size int) (refusal *doozerpb.Error, err error) {
 	for {
-		admitted, refusal := in.d.admit(&in.req)
+		admitted, refusal := dr.d.admit(&dr.req)
 		if admitted {
 			return refusal, nil
 		}
-		in.flush() // otherwise, all requests in flight may be waiting for this flush
-		if e := in.message.Resize(size); e != nil {
+		dr.flush() // otherwise, all requests dr flight may be waiting for this flush
+		if e := dr.messageHold.Resize(size); e != nil {
 			return nil, wire.Status(e)
 		}
-		if err := in.d.waitRoom(); err != nil {
+		if err := dr.d.awaitMayAdmit(); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// finish submits the remaining requests of a message of the given size. An idle stream must not
+// finishMessage submits the remaining requests of a message of the given size. An idle stream must not
 // keep the memory of a large one.
-func (in *intake) finish(size int) {
-	in.flush()
-	in.message.Release()
-	in.req = wire.Request{}
+func (dr *doReceiver) finishMessage(size int) {
+	dr.flush()
+	dr.messageHold.Release()
+	dr.req = wire.Request{}
 	if size > quota.SmallRequest {
-		in.cmd = store.Command{}
-		in.writeSlab = nil
-		in.dataSlab = nil
+		dr.cmd = store.Command{}
+		dr.writeSlab = nil
+		dr.dataSlab = nil
 	}
 }
 
 // serve starts or completes r.
-func (in *intake) serve(r *wire.Request) {
-	s := in.d.s
+func (dr *doReceiver) serve(r *wire.Request) {
+	s := dr.d.s
 	if e := s.unavailable(); e != nil {
-		in.respond(r, wire.Response{Err: e})
+		dr.respond(r, wire.Response{Err: e})
 		return
 	}
 	if r.Verb != wire.VerbSelf || r.Rights { // clients connect with a plain self, so it is exempt
-		if e := in.share.Request(in.limit); e != nil {
-			in.respond(r, wire.Response{Err: e})
+		if e := dr.share.CheckRate(dr.rateLimit); e != nil {
+			dr.respond(r, wire.Response{Err: e})
 			return
 		}
 	}
 	switch r.Verb {
 	case wire.VerbSet, wire.VerbDel, wire.VerbTxn, wire.VerbNop, wire.VerbRegister:
-		in.write(r)
+		dr.write(r)
 	case wire.VerbGet, wire.VerbStat, wire.VerbList, wire.VerbRev:
-		in.read(r)
+		dr.read(r)
 	case wire.VerbAwait:
-		in.await(r)
+		dr.await(r)
 	case wire.VerbSelf:
-		m, e := s.self(in.d.who, r.Rights)
-		in.respond(r, wire.Response{Msg: m, Err: e})
+		m, e := s.self(dr.d.who, r.Rights)
+		dr.respond(r, wire.Response{Msg: m, Err: e})
 	case wire.VerbStatus:
-		m, e := s.statusResponse(in.d.who)
-		in.respond(r, wire.Response{Msg: m, Err: e})
+		m, e := s.statusResponse(dr.d.who)
+		dr.respond(r, wire.Response{Msg: m, Err: e})
 	default:
 		r.Verb = wire.VerbDo // for the metrics, because the request has no verb
-		in.respond(r, wire.Response{Err: wire.Errorf(doozerpb.Code_BAD_REQUEST, "the request has no operation that this node supports")})
+		dr.respond(r, wire.Response{Err: wire.Errorf(doozerpb.Code_BAD_REQUEST, "the request has no operation that this node supports")})
 	}
 }
 
 // respond sends a response to r that needs neither the log nor a majority.
-func (in *intake) respond(r *wire.Request, a wire.Response) {
+func (dr *doReceiver) respond(r *wire.Request, a wire.Response) {
 	a.Tag = r.Tag
 	a.Verb = r.Verb
 	a.Size = r.Size
-	a.Start = in.now
-	in.d.deliver(a)
+	a.Start = dr.now
+	dr.d.deliver(a)
 }
 
 // write adds r to the writes that flush proposes. pendingWrite.done sends the
 // response.
-func (in *intake) write(r *wire.Request) {
-	s := in.d.s
-	permit := s.machine.Permit(in.d.who)
-	if e := s.buildCommand(&in.cmd, r, permit); e != nil {
-		in.respond(r, wire.Response{Err: e})
+func (dr *doReceiver) write(r *wire.Request) {
+	s := dr.d.s
+	permit := s.machine.Permit(dr.d.who)
+	if e := s.buildCommand(&dr.cmd, r, permit); e != nil {
+		dr.respond(r, wire.Response{Err: e})
 		return
 	}
-	c := in.newWrite()
-	*c = pendingWrite{s: s, who: &in.d.who, to: in.d, tag: r.Tag, verb: r.Verb, size: r.Size, start: in.now}
-	if e := c.reserve(permit, &in.cmd); e != nil {
-		in.respond(r, wire.Response{Err: e})
+	c := dr.newWrite()
+	*c = pendingWrite{s: s, who: &dr.d.who, sink: dr.d, tag: r.Tag, verb: r.Verb, size: r.Size, start: dr.now}
+	if e := c.reserve(permit, &dr.cmd); e != nil {
+		dr.respond(r, wire.Response{Err: e})
 		return
 	}
 	c.Proposal = consensus.Proposal{
-		Data: in.encode(r), Deadline: s.timeOf(in.deadline(r)), Done: c.done,
+		Data: dr.encode(r), Deadline: s.timeOf(dr.deadline(r)), Done: c.done,
 		MaxDelay: maxDelay(r, s.limits.Timeout(r.Timeout)),
 	}
-	if c.permitted(permit, &in.cmd) {
-		in.writes = append(in.writes, &c.Proposal)
+	if c.checkOrDefer(permit, &dr.cmd) {
+		dr.writes = append(dr.writes, &c.Proposal)
 	}
 }
 
 // deadline returns r's deadline, by Server.clock.
-func (in *intake) deadline(r *wire.Request) int64 {
-	return in.now + int64(in.d.s.limits.Timeout(r.Timeout))
+func (dr *doReceiver) deadline(r *wire.Request) int64 {
+	return dr.now + int64(dr.d.s.limits.Timeout(r.Timeout))
 }
 
-// expect estimates how many requests remain in the message, assuming that they have
+// estimateRemaining estimates how many requests remain dr the message, assuming that they have
 // the size of the current one. The result determines the size of a slab.
-func (in *intake) expect() int { return min(256, in.remaining/(in.req.Size+2)+1) }
+func (dr *doReceiver) estimateRemaining() int { return min(256, dr.remaining/(dr.req.Size+2)+1) }
 
 // newWrite returns the next element of the slab.
-func (in *intake) newWrite() *pendingWrite {
-	if len(in.writeSlab) == cap(in.writeSlab) {
-		in.writeSlab = make([]pendingWrite, 0, in.expect())
+func (dr *doReceiver) newWrite() *pendingWrite {
+	if len(dr.writeSlab) == cap(dr.writeSlab) {
+		dr.writeSlab = make([]pendingWrite, 0, dr.estimateRemaining())
 	}
-	in.writeSlab = in.writeSlab[:len(in.writeSlab)+1]
-	return &in.writeSlab[len(in.writeSlab)-1]
+	dr.writeSlab = dr.writeSlab[:len(dr.writeSlab)+1]
+	return &dr.writeSlab[len(dr.writeSlab)-1]
 }
 
 // encode appends the encoded command to the slab and returns its bytes.
-func (in *intake) encode(r *wire.Request) []byte {
+func (dr *doReceiver) encode(r *wire.Request) []byte {
 	// An estimate of the command's length. If it is too low, append reallocates.
-	need := r.Size + len(in.cmd.Author) + 32
-	if cap(in.dataSlab)-len(in.dataSlab) < need {
-		in.dataSlab = make([]byte, 0, max(need, min(2*in.remaining, 32<<10)))
+	need := r.Size + len(dr.cmd.Author) + 32
+	if cap(dr.dataSlab)-len(dr.dataSlab) < need {
+		dr.dataSlab = make([]byte, 0, max(need, min(2*dr.remaining, 32<<10)))
 	}
-	at := len(in.dataSlab)
-	in.dataSlab = in.cmd.Append(in.dataSlab)
-	return in.dataSlab[at:len(in.dataSlab):len(in.dataSlab)]
+	at := len(dr.dataSlab)
+	dr.dataSlab = dr.cmd.Append(dr.dataSlab)
+	return dr.dataSlab[at:len(dr.dataSlab):len(dr.dataSlab)]
 }
 
 // read adds r to the reads that flush starts. All reads that need a majority share
 // one ReadIndex call.
-func (in *intake) read(r *wire.Request) {
-	x := read{
+func (dr *doReceiver) read(r *wire.Request) {
+	x := readRequest{
 		tag: r.Tag, verb: r.Verb, size: r.Size, path: r.Path, limits: r.Limits, rev: r.Rev,
-		start: in.now, deadline: in.deadline(r),
+		start: dr.now, deadline: dr.deadline(r),
 	}
 	local := r.Local
 	if m, ok := r.Msg.(*doozerpb.ListRequest); ok {
-		l, e := in.d.s.newLister(in.d.who, m)
+		l, e := dr.d.s.newLister(dr.d.who, m)
 		if e != nil {
-			in.respond(r, wire.Response{Err: e})
+			dr.respond(r, wire.Response{Err: e})
 			return
 		}
 		x.list = l
@@ -219,52 +219,52 @@ func (in *intake) read(r *wire.Request) {
 		local = m.Local
 	}
 	if x.rev < 0 {
-		in.respond(r, wire.Response{Err: badRev()})
+		dr.respond(r, wire.Response{Err: badRev()})
 		return
 	}
-	if local && x.rev == 0 && !x.list.findsNodes() {
-		if e := in.d.s.checkLocal(); e != nil {
-			in.respond(r, wire.Response{Err: e})
+	if local && x.rev == 0 && !x.list.listsNodes() {
+		if e := dr.d.s.checkLocal(); e != nil {
+			dr.respond(r, wire.Response{Err: e})
 			return
 		}
 	}
 	if local || x.rev > 0 {
-		in.local = in.local.add(in.d, x, in.expect())
-		in.local.needsAge = in.local.needsAge || local
+		dr.localReads = dr.localReads.add(dr.d, x, dr.estimateRemaining())
+		dr.localReads.needsAge = dr.localReads.needsAge || local
 	} else {
-		in.global = in.global.add(in.d, x, in.expect())
+		dr.quorumReads = dr.quorumReads.add(dr.d, x, dr.estimateRemaining())
 	}
 }
 
 // flush submits the collected requests.
-func (in *intake) flush() {
-	if len(in.writes) > 0 {
-		in.d.s.consensus.Propose(in.writes...)
-		clear(in.writes)
-		in.writes = in.writes[:0]
+func (dr *doReceiver) flush() {
+	if len(dr.writes) > 0 {
+		dr.d.s.consensus.Propose(dr.writes...)
+		clear(dr.writes)
+		dr.writes = dr.writes[:0]
 	}
-	if g := in.local; g != nil {
-		in.local = nil
-		in.d.queueReads(g)
+	if g := dr.localReads; g != nil {
+		dr.localReads = nil
+		dr.d.queueReads(g)
 	}
-	if g := in.global; g != nil {
-		in.global = nil
+	if g := dr.quorumReads; g != nil {
+		dr.quorumReads = nil
 		// The group waits until the latest deadline of its reads.
-		in.d.s.fresh.ReadIndex(in.d.s.timeOf(g.deadline), g.confirmed)
+		dr.d.s.fresh.ReadIndex(dr.d.s.timeOf(g.deadline), g.confirmed)
 	}
 }
 
 // await serves r on a separate goroutine, which exits when the wait is over or the
 // stream ends.
-func (in *intake) await(r *wire.Request) {
+func (dr *doReceiver) await(r *wire.Request) {
 	if r.Err != nil {
-		in.respond(r, wire.Response{Err: r.Err})
+		dr.respond(r, wire.Response{Err: r.Err})
 		return
 	}
-	d := in.d
+	d := dr.d
 	req := r.Msg.(*doozerpb.AwaitRequest)
 	ctx, cancel := context.WithTimeout(d.ctx, d.s.limits.Timeout(r.Timeout))
-	a := wire.Response{Tag: r.Tag, Verb: r.Verb, Size: r.Size, Start: in.now}
+	a := wire.Response{Tag: r.Tag, Verb: r.Verb, Size: r.Size, Start: dr.now}
 	d.s.wg.Go(func() {
 		defer cancel()
 		m, e := d.s.hub.Await(ctx, d.who, req)

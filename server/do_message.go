@@ -11,14 +11,14 @@ import (
 // outMessage is a DoResponse under construction. It leaves hardly any garbage, for which a full
 // node has no room: it refers to large values, and copies the rest into buffers of grpc's pool.
 type outMessage struct {
-	parts     mem.BufferSlice // whole responses
-	buf       *[]byte         // more responses, or nil
-	size      int             // of parts and buf
-	copied    int             // the part of size that is in buffers of the pool
-	last      int             // copied of the previous message, as an estimate for this one
-	requests  int             // number of responses in the message
-	bytes     int             // size of their requests, for release
-	goingAway bool            // whether to set going_away
+	parts          mem.BufferSlice // whole responses
+	buf            *[]byte         // more responses, or nil
+	size           int             // of parts and buf
+	copied         int             // the part of size that is in buffers of the pool
+	previousCopied int             // copied of the previous message, as an estimate for this one
+	requests       int             // number of responses in the message
+	requestBytes   int             // size of their requests, for release
+	goingAway      bool            // whether to set going_away
 }
 
 const (
@@ -31,7 +31,7 @@ const (
 // add adds a, whose EncodedSize is size.
 func (o *outMessage) add(a *wire.Response, size int) {
 	o.requests++
-	o.bytes += a.Size
+	o.requestBytes += a.Size
 	if large := withLargeValues(a, size); large != nil {
 		// Can't fail, because all strings were checked for valid UTF-8 when received.
 		parts, _ := nocopy.Marshal(&doozerpb.DoResponse{Responses: []*doozerpb.Response{large}})
@@ -41,7 +41,7 @@ func (o *outMessage) add(a *wire.Response, size int) {
 	}
 	if need := size + responseFraming; o.buf == nil || cap(*o.buf)-len(*o.buf) < need {
 		o.closeBuffer()
-		o.buf = mem.DefaultBufferPool().Get(max(minOutBuffer, need, o.last, o.copied))
+		o.buf = mem.DefaultBufferPool().Get(max(minOutBuffer, need, o.previousCopied, o.copied))
 		*o.buf = (*o.buf)[:0]
 	}
 	before := len(*o.buf)
@@ -54,10 +54,10 @@ func (o *outMessage) add(a *wire.Response, size int) {
 func withLargeValues(a *wire.Response, size int) *doozerpb.Response {
 	switch {
 	case a.Err != nil:
-	case a.Event != nil && nocopy.Suits(size, 1):
+	case a.Event != nil && nocopy.IsWorthwhile(size, 1):
 		get := &doozerpb.GetResponse{File: wire.FileOf(a.Event, true)}
 		return &doozerpb.Response{Tag: a.Tag, Result: &doozerpb.Response_Get{Get: get}}
-	case a.Page != nil && nocopy.Suits(size, len(a.Page.Entries)):
+	case a.Page != nil && nocopy.IsWorthwhile(size, len(a.Page.Entries)):
 		return &doozerpb.Response{Tag: a.Tag, Result: &doozerpb.Response_List{List: a.Page.Message()}}
 	}
 	return nil

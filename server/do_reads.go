@@ -11,8 +11,8 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// read is a read request on a Do stream.
-type read struct {
+// readRequest is a read request on a Do stream.
+type readRequest struct {
 	tag      uint64
 	verb     wire.Verb
 	size     int
@@ -25,23 +25,23 @@ type read struct {
 	limits bool    // rev
 }
 
-func (r *read) response() wire.Response {
+func (r *readRequest) response() wire.Response {
 	return wire.Response{Tag: r.tag, Verb: r.verb, Size: r.size, Start: r.start}
 }
 
 // readGroup is a set of reads of one stream that are performed together.
 type readGroup struct {
 	d        *doStream
-	reads    []read
+	reads    []readRequest
 	deadline int64 // the latest deadline of the reads
 	needsAge bool  // one of them is a local read
 }
 
 // add appends r to g. If g is nil, add first creates a group with room for expect
 // reads.
-func (g *readGroup) add(d *doStream, r read, expect int) *readGroup {
+func (g *readGroup) add(d *doStream, r readRequest, expect int) *readGroup {
 	if g == nil {
-		g = &readGroup{d: d, reads: make([]read, 0, expect)}
+		g = &readGroup{d: d, reads: make([]readRequest, 0, expect)}
 	}
 	g.reads = append(g.reads, r)
 	g.deadline = max(g.deadline, r.deadline)
@@ -55,7 +55,7 @@ func (g *readGroup) confirmed(err error) {
 		g.d.queueReads(g)
 		return
 	}
-	age := g.d.s.age()
+	age := g.d.s.ageWithoutQuorum()
 	for i := range g.reads {
 		a := g.reads[i].response()
 		a.Err = wire.ConsensusError(err, age)
@@ -66,7 +66,7 @@ func (g *readGroup) confirmed(err error) {
 // writeReads performs reads and adds the results to the outgoing message. It holds
 // the state's lock for a few reads or one part of a list at a time, and never while
 // sending.
-func (d *doStream) writeReads(reads []read) error {
+func (d *doStream) writeReads(reads []readRequest) error {
 	scratch := readResults.Get().(*[readsPerLock]wire.Response)
 	defer readResults.Put(scratch)
 	results := scratch[:]
@@ -83,7 +83,7 @@ func (d *doStream) writeReads(reads []read) error {
 				d.park(reads[i])
 				continue
 			}
-			added, err := d.add(&results[i], now)
+			added, err := d.addResponse(&results[i], now)
 			if err != nil {
 				return err
 			}
@@ -106,14 +106,14 @@ var errParked = &doozerpb.Error{Message: "parked"}
 
 // readPage performs r, a list. It may acquire and release the state's lock many
 // times.
-func (d *doStream) readPage(r *read) wire.Response {
+func (d *doStream) readPage(r *readRequest) wire.Response {
 	a := r.response()
 	if r.rev > d.s.machine.Rev() {
 		a.Err = errParked
 		return a
 	}
 	list := *r.list // page advances it, but r may be performed again
-	a.Page, _, a.Err = d.s.page(d.ctx, &list, func() *doozerpb.Error {
+	a.Page, _, a.Err = d.s.nextPage(d.ctx, &list, func() *doozerpb.Error {
 		if d.ctx.Err() != nil || d.s.clock() > r.deadline {
 			return wire.Errorf(doozerpb.Code_DEADLINE, "the deadline passed before the list was read")
 		}
@@ -124,7 +124,7 @@ func (d *doStream) readPage(r *read) wire.Response {
 
 // readSome acquires the lock once and performs the reads before the next list, at
 // most len(results). It returns the number of these reads.
-func (d *doStream) readSome(reads []read, results []wire.Response) (n int) {
+func (d *doStream) readSome(reads []readRequest, results []wire.Response) (n int) {
 	if e := d.s.quarantineError(); e != nil {
 		n = min(len(reads), len(results))
 		for i := range n {
@@ -144,7 +144,7 @@ func (d *doStream) readSome(reads []read, results []wire.Response) (n int) {
 }
 
 // execute performs r, which is not a list, and stores the result in a.
-func (r *read) execute(s *Server, from state.View, a *wire.Response) {
+func (r *readRequest) execute(s *Server, from state.View, a *wire.Response) {
 	if r.rev > from.Rev() {
 		a.Err = errParked
 		return
@@ -159,22 +159,22 @@ func (r *read) execute(s *Server, from state.View, a *wire.Response) {
 			a.Msg = &doozerpb.StatResponse{File: wire.FileOfInfo(info, nil)}
 		}
 	case wire.VerbRev:
-		a.Msg, err = s.revs(from, r.path, r.limits)
+		a.Msg, err = s.revRange(from, r.path, r.limits)
 	}
 	a.Err = wire.ErrorOf(err)
 }
 
 // parkedRead is a read that waits for a future rev.
 type parkedRead struct {
-	read
+	readRequest
 	cancel func() bool  // set before the read is added to doStream.parked
 	share  *quota.Share // share that the read counts against while it waits
 	done   bool         // guarded by doStream.mu
 }
 
 // park makes r wait until its rev exists.
-func (d *doStream) park(r read) {
-	p := &parkedRead{read: r, share: d.s.shares.Of(d.s.machine.Permit(d.who))}
+func (d *doStream) park(r readRequest) {
+	p := &parkedRead{readRequest: r, share: d.s.shares.Of(d.s.machine.Permit(d.who))}
 	if e := p.share.Reserve(quota.RevWaits, 1); e != nil {
 		a := r.response()
 		a.Err = e
@@ -188,7 +188,7 @@ func (d *doStream) park(r read) {
 		delete(d.parked, p)
 		d.mu.Unlock()
 		if err == nil {
-			d.queueReads(&readGroup{d: d, reads: []read{r}})
+			d.queueReads(&readGroup{d: d, reads: []readRequest{r}})
 			return
 		}
 		a := r.response()

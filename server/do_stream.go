@@ -33,7 +33,7 @@ type doStream struct {
 
 	// wake has a token when the sender has work. room has a token when the receiver
 	// may call admit again.
-	wake, room chan struct{}
+	wake, mayAdmit chan struct{}
 	// receiptDue reports that the sender must send a receipt.
 	receiptDue atomic.Bool
 
@@ -42,10 +42,10 @@ type doStream struct {
 	groups    []*readGroup    // confirmed, ready to perform
 	// requests and bytes count requests that were received but not yet answered.
 	requests, bytes int
-	hold            quota.Hold      // for these requests
-	receiveDone     bool            // the receiver has exited
-	err             *doozerpb.Error // set if the receiver exited because of a bad request
-	closed          bool            // the sender has exited; responses are dropped
+	hold            quota.RequestHold // for these requests
+	receiveDone     bool              // the receiver has exited
+	err             *doozerpb.Error   // set if the receiver exited because of a bad request
+	closed          bool              // the sender has exited; responses are dropped
 	parked          map[*parkedRead]struct{}
 
 	// Owned by the sender.
@@ -60,8 +60,8 @@ type doStream struct {
 func (s *Server) newDoStream(stream grpc.ServerStream, who access.Caller) *doStream {
 	share := s.shares.Of(s.machine.Permit(who))
 	return &doStream{
-		s: s, stream: stream, ctx: stream.Context(), who: who, share: share, hold: share.NewHold(),
-		wake: make(chan struct{}, 1), room: make(chan struct{}, 1),
+		s: s, stream: stream, ctx: stream.Context(), who: who, share: share, hold: share.NewRequestHold(),
+		wake: make(chan struct{}, 1), mayAdmit: make(chan struct{}, 1),
 		parked: map[*parkedRead]struct{}{}, outRoom: quota.ReservationOf(stream.Context()),
 	}
 }
@@ -69,12 +69,12 @@ func (s *Server) newDoStream(stream grpc.ServerStream, who access.Caller) *doStr
 // Do implements doozerpb.DoozerServer.
 func (s *Server) Do(stream grpc.BidiStreamingServer[doozerpb.DoRequest, doozerpb.DoResponse]) error {
 	ctx := stream.Context()
-	return s.stream(ctx, wire.VerbDo, func() *doozerpb.Error {
-		if e := s.gate.Shed(ctx); e != nil {
+	return s.serveStream(ctx, wire.VerbDo, func() *doozerpb.Error {
+		if e := s.admission.Shed(ctx); e != nil {
 			return e
 		}
 		defer s.hub.CountStream()()
-		d := s.newDoStream(stream, s.gate.Caller(ctx))
+		d := s.newDoStream(stream, s.admission.Caller(ctx))
 		s.wg.Go(d.receive) // exits when this handler returns, or earlier
 		defer d.close()
 		defer d.sendReceipts()()
@@ -87,8 +87,8 @@ func (s *Server) Do(stream grpc.BidiStreamingServer[doozerpb.DoRequest, doozerpb
 // receive processes messages until the caller closes its side of the stream or
 // sends an invalid message.
 func (d *doStream) receive() {
-	in := &intake{d: d, message: d.share.NewHold()}
-	var b wire.RawDoRequest
+	in := &doReceiver{d: d, messageHold: d.share.NewRequestHold()}
+	var b wire.RawMessage
 	for {
 		err := d.stream.RecvMsg(&b)
 		if err == nil {
@@ -155,10 +155,10 @@ func heldBytes(requests, bytes int) int {
 	return (n + quota.SmallRequest - 1) / quota.SmallRequest * quota.SmallRequest
 }
 
-// waitRoom blocks until another call of admit may succeed.
-func (d *doStream) waitRoom() error {
+// awaitMayAdmit blocks until another call of admit may succeed.
+func (d *doStream) awaitMayAdmit() error {
 	select {
-	case <-d.room:
+	case <-d.mayAdmit:
 		return nil
 	case <-d.ctx.Done():
 		return d.ctx.Err()
@@ -173,7 +173,7 @@ func (d *doStream) release(requests, bytes int) {
 	d.hold.Resize(heldBytes(d.requests, d.bytes))
 	d.mu.Unlock()
 	d.s.metrics.inFlight.Add(-int64(requests))
-	sleep.Wake(d.room)
+	sleep.Wake(d.mayAdmit)
 }
 
 // deliver implements sink. Responses come in bursts, and only the first of a burst
@@ -218,7 +218,7 @@ func (d *doStream) send() *doozerpb.Error {
 			select {
 			case <-d.wake:
 			case <-drain:
-				if d.idle() {
+				if d.isIdle() {
 					return wire.Stopping()
 				}
 				drain = time.After(drainGrace)
@@ -236,7 +236,7 @@ func (d *doStream) send() *doozerpb.Error {
 		}
 		clear(responses)
 		spare = responses[:0]
-		if done, e := d.done(); done {
+		if done, e := d.isComplete(); done {
 			return e
 		}
 	}
@@ -253,14 +253,14 @@ func (d *doStream) popWork(spare []wire.Response) ([]wire.Response, []*readGroup
 	return responses, groups
 }
 
-func (d *doStream) idle() bool {
+func (d *doStream) isIdle() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.requests == 0
 }
 
-// done reports whether the stream is complete, and returns its error, if any.
-func (d *doStream) done() (bool, *doozerpb.Error) {
+// isComplete reports whether the stream is complete, and returns its error, if any.
+func (d *doStream) isComplete() (bool, *doozerpb.Error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.receiveDone && d.requests == 0, d.err
@@ -268,7 +268,7 @@ func (d *doStream) done() (bool, *doozerpb.Error) {
 
 // write sends a due backlog, a due receipt and responses, and performs the reads in groups.
 func (d *doStream) write(responses []wire.Response, groups []*readGroup) error {
-	if err := d.resume(); err != nil {
+	if err := d.sendBacklog(); err != nil {
 		return err
 	}
 	local := slices.ContainsFunc(groups, func(g *readGroup) bool { return g.needsAge })
@@ -295,7 +295,7 @@ func (d *doStream) writeResponses(responses []wire.Response) error {
 	now := d.s.clock()
 	for i := range responses {
 		a := &responses[i]
-		added, err := d.add(a, now)
+		added, err := d.addResponse(a, now)
 		if err != nil {
 			return err
 		}
@@ -307,9 +307,9 @@ func (d *doStream) writeResponses(responses []wire.Response) error {
 	return nil
 }
 
-// add appends a response, which was ready at time now, to the message. It sends the
+// addResponse appends a response, which was ready at time now, to the message. It sends the
 // message when it is full. It returns false if a would have to wait for other clients.
-func (d *doStream) add(a *wire.Response, now int64) (added bool, err error) {
+func (d *doStream) addResponse(a *wire.Response, now int64) (added bool, err error) {
 	full := d.s.limits.MessageBytes
 	size := a.EncodedSize()
 	if !d.tryRoom(size) {
@@ -336,7 +336,7 @@ func (d *doStream) add(a *wire.Response, now int64) (added bool, err error) {
 func (d *doStream) record(a *wire.Response, now int64) {
 	d.s.metrics.observe(a.Verb, a.Err.GetCode(), time.Duration(now-a.Start))
 	if a.Err.GetCode() == doozerpb.Code_DENIED {
-		d.s.gate.Denied(d.ctx, a.Verb.String(), a.Err.Path)
+		d.s.admission.RecordDenial(d.ctx, a.Verb.String(), a.Err.Path)
 	}
 }
 
@@ -385,9 +385,9 @@ func (d *doStream) flush() error {
 	} else {
 		parts = o.finish(head)
 	}
-	requests, bytes := o.requests, o.bytes
-	*o = outMessage{last: min(o.copied, d.s.limits.MessageBytes)}
-	if err := d.stream.SendMsg(&wire.Encoded{Parts: parts}); err != nil {
+	requests, bytes := o.requests, o.requestBytes
+	*o = outMessage{previousCopied: min(o.copied, d.s.limits.MessageBytes)}
+	if err := d.stream.SendMsg(&wire.EncodedMessage{Parts: parts}); err != nil {
 		return err
 	}
 	d.release(requests, bytes)
@@ -405,5 +405,5 @@ func (d *doStream) close() {
 	d.s.metrics.inFlight.Add(-int64(d.requests))
 	d.requests = 0
 	d.hold.Release()
-	d.hold = quota.Hold{}
+	d.hold = quota.RequestHold{}
 }

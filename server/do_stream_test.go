@@ -351,7 +351,7 @@ func TestDoMalformed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := st.SendMsg(&wire.Encoded{Parts: mem.BufferSlice{mem.SliceBuffer("\x0a\xff\xff")}}); err != nil {
+	if err := st.SendMsg(&wire.EncodedMessage{Parts: mem.BufferSlice{mem.SliceBuffer("\x0a\xff\xff")}}); err != nil {
 		t.Fatal(err)
 	}
 	wantCode(t, st.RecvMsg(&doozerpb.DoResponse{}), doozerpb.Code_BAD_REQUEST)

@@ -30,7 +30,7 @@ type fakeConsensus struct {
 	m    *state.Machine
 	wake chan struct{}
 	quit chan struct{}
-	// leaders is the server's Config.Leaders. set sends to this channel, because fn
+	// leaders is the server's Config.LeaderChanged. set sends to this channel, because fn
 	// may have changed the leader.
 	leaders chan struct{}
 	done    sync.WaitGroup
@@ -186,12 +186,12 @@ func startOn(t testing.TB, limits quota.Limits, lis net.Listener, change ...func
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := state.New(state.Config{DB: state.OnDisk{DB: db}, Limits: limits.State})
+	m, err := state.New(state.Config{DB: state.DiskDB{DB: db}, Limits: limits.State})
 	if err != nil {
 		t.Fatal(err)
 	}
 	n := &node{c: newFake(m), db: db}
-	cfg := Config{Node: 1, Name: "a", Version: "v1", Machine: m, Consensus: n.c, Leaders: n.c.leaders, Limits: limits, Metrics: metrics}
+	cfg := Config{Node: 1, Name: "a", Version: "v1", Machine: m, Consensus: n.c, LeaderChanged: n.c.leaders, Limits: limits, Metrics: metrics}
 	for _, fn := range change {
 		fn(&cfg)
 	}
@@ -307,7 +307,7 @@ func lockState(t testing.TB, n *node) (unlock func()) {
 	release, viewing := make(chan struct{}), make(chan struct{})
 	go n.machine.View(func(*store.Store) { close(viewing); <-release })
 	<-viewing
-	go n.machine.Follow(n.hub) // waits for the lock, and no reader can pass it
+	go n.machine.SetObserver(n.hub) // waits for the lock, and no reader can pass it
 	done, cancel := context.WithCancel(t.Context())
 	cancel()
 	poll.Until(t, "the lock to be requested", func() bool { return n.machine.Live(done) != nil })

@@ -36,13 +36,13 @@ func TestListLetsApplyIn(t *testing.T) {
 	bigTree(t, n, files)
 	index := uint64(1)
 	for _, req := range []*doozerpb.ListRequest{{Glob: "/**/x"}, {Glob: "/big/*/?"}, {Glob: "/**/none"}} {
-		l, e := n.newLister(access.Anybody(""), req)
+		l, e := n.newLister(access.OpenCaller(""), req)
 		if e != nil {
 			t.Fatal(e)
 		}
 		rev := n.machine.Rev()
 		holds := 0
-		p, ended, e := n.page(t.Context(), l, func() *doozerpb.Error {
+		p, ended, e := n.nextPage(t.Context(), l, func() *doozerpb.Error {
 			holds++
 			if holds > 1 {
 				index++
@@ -80,9 +80,9 @@ func TestRevLeavesTheWindow(t *testing.T) {
 	bigTree(t, n, 300)
 	n.c.set(func(f *fakeConsensus) { f.index = 1 })
 	n.configure(t, store.Config{History: 2})
-	l, _ := n.newLister(access.Anybody(""), &doozerpb.ListRequest{Glob: "/**/none"})
+	l, _ := n.newLister(access.OpenCaller(""), &doozerpb.ListRequest{Glob: "/**/none"})
 	holds := 0
-	_, _, e := n.page(t.Context(), l, func() *doozerpb.Error {
+	_, _, e := n.nextPage(t.Context(), l, func() *doozerpb.Error {
 		holds++
 		if holds > 1 {
 			n.set(t, "/z", "v")
@@ -92,20 +92,20 @@ func TestRevLeavesTheWindow(t *testing.T) {
 	if e.GetCode() != doozerpb.Code_TOO_LATE || e.Rev != n.machine.Oldest() || holds != 4 {
 		t.Errorf("list: %v in hold %d", e, holds)
 	}
-	c := &changeScan{who: access.Anybody(""), glob: l.glob, span: store.Span{From: n.machine.Oldest()}}
+	c := &changeScan{who: access.OpenCaller(""), glob: l.glob, span: store.Span{From: n.machine.Oldest()}}
 	if _, _, e := n.nextChanges(t.Context(), c); e.GetCode() != doozerpb.Code_TOO_LATE || e.Rev != n.machine.Oldest() {
 		t.Errorf("log: %v", e)
 	}
 }
 
-// Server.page stops before it acquires the lock again if its argument alive returns
+// Server.nextPage stops before it acquires the lock again if its argument alive returns
 // an error.
 func TestListEnds(t *testing.T) {
 	n := start(t, quota.Limits{State: state.Limits{Visits: 10}})
 	bigTree(t, n, 300)
-	l, _ := n.newLister(access.Anybody(""), &doozerpb.ListRequest{Glob: "/**/none"})
+	l, _ := n.newLister(access.OpenCaller(""), &doozerpb.ListRequest{Glob: "/**/none"})
 	holds := 0
-	_, _, e := n.page(t.Context(), l, func() *doozerpb.Error {
+	_, _, e := n.nextPage(t.Context(), l, func() *doozerpb.Error {
 		holds++
 		if holds > 2 {
 			return wire.Errorf(doozerpb.Code_DEADLINE, "enough")

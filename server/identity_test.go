@@ -28,7 +28,7 @@ import (
 func startKeyed(t testing.TB, limits quota.Limits, rules map[string]string) *node {
 	t.Helper()
 	n := startOn(t, limits, bufconn.Listen(1<<20), func(c *Config) {
-		c.Credentials.Identify = func(credentials.AuthInfo) access.Shown { return access.Shown{} }
+		c.Credentials.Identify = func(credentials.AuthInfo) access.ProvenCredentials { return access.ProvenCredentials{} }
 	})
 	for name, text := range rules {
 		n.rule(t, name, text)
@@ -55,14 +55,14 @@ func ruleCommand(name, text string) store.Command {
 	return store.Command{Kind: store.System, Ops: []store.Op{op}}
 }
 
-// secret is a token that is sent with each call.
-type secret string
+// bearerToken is a token that is sent with each call.
+type bearerToken string
 
-func (s secret) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+func (s bearerToken) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
 	return map[string]string{"authorization": "Bearer " + string(s)}, nil
 }
 
-func (secret) RequireTransportSecurity() bool { return false }
+func (bearerToken) RequireTransportSecurity() bool { return false }
 
 // as returns a connection that presents the token of name, or no token if name is
 // "".
@@ -70,7 +70,7 @@ func (n *node) as(name string) *grpc.ClientConn {
 	if name == "" {
 		return n.dial()
 	}
-	return n.dial(grpc.WithPerRPCCredentials(secret(name)))
+	return n.dial(grpc.WithPerRPCCredentials(bearerToken(name)))
 }
 
 func (n *node) clientAs(name string) doozerpb.DoozerClient {

@@ -61,7 +61,7 @@ func TestWatchesShareALargeRev(t *testing.T) {
 		sendOnly(t.Context(), t, n.slowAs(""), doozerpb.Doozer_Watch_FullMethodName, req)
 		sendOnly(t.Context(), t, n.slowAs(""), doozerpb.Doozer_Watches_FullMethodName,
 			&doozerpb.WatchesRequest{Open: []*doozerpb.WatchesRequest_Open{{Id: 1, Watch: req}}})
-		go n.Local().Watch(WithCaller(t.Context(), &net.TCPAddr{}, nil, ""), req, func(m *doozerpb.WatchResponse) error {
+		go n.InProcessAPI().Watch(WithCaller(t.Context(), &net.TCPAddr{}, nil, ""), req, func(m *doozerpb.WatchResponse) error {
 			if m.Rev == large && len(m.Events) > 0 {
 				got <- m.Events
 				<-t.Context().Done()
@@ -87,7 +87,7 @@ func TestLargeRevsWaitForMemory(t *testing.T) {
 		sendOnly(t.Context(), t, n.slowAs(""), doozerpb.Doozer_Watch_FullMethodName, &doozerpb.WatchRequest{Glob: "/a/*", From: rev})
 		poll.Until(t, "the watch to send the rev", func() bool { return n.metrics.watches.Events.Load() >= changes*uint64(rev-1) })
 	}
-	if n.gate.NewReservation(t.Context()).Try(1 << 20) {
+	if n.admission.NewReservation(t.Context()).Try(1 << 20) {
 		t.Fatal("the unread revs don't count")
 	}
 	rev := n.setMany(t, changes, "/b/%d")
@@ -149,7 +149,7 @@ func TestHeavyWritesWait(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
-	if _, e := n.Local().Commit(ctx, access.Permit{}, &store.Command{Kind: store.Write, Ops: []store.Op{{Path: heavy}}}); e.GetCode() != doozerpb.Code_OVERLOADED {
+	if _, e := n.InProcessAPI().Commit(ctx, access.Permit{}, &store.Command{Kind: store.Write, Ops: []store.Op{{Path: heavy}}}); e.GetCode() != doozerpb.Code_OVERLOADED {
 		t.Errorf("at another port: %v, want OVERLOADED", e)
 	}
 	poll.Until(t, "three writes to be proposed", func() (ok bool) {
@@ -250,8 +250,8 @@ func TestDecodedRequestsCount(t *testing.T) {
 		if code := <-done; code != doozerpb.Code_OK {
 			t.Errorf("%s: %v", first, code)
 		}
-		probe := n.gate.ShareOf(ctx).NewHold()
-		other := n.gate.ShareOf(ctx).NewHold()
+		probe := n.admission.ShareOf(ctx).NewRequestHold()
+		other := n.admission.ShareOf(ctx).NewRequestHold()
 		poll.Until(t, "the memory to be free", func() bool { return probe.Resize(1<<20) == nil && other.Resize(1<<19) == nil })
 		probe.Release()
 		other.Release()

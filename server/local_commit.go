@@ -21,12 +21,12 @@ const maxCommitWait = 24 * time.Hour
 
 // Sync returns once the node's state has all writes that were acknowledged before the call.
 // It checks no rights.
-func (l Local) Sync(ctx context.Context) *doozerpb.Error { return l.s.readIndex(ctx) }
+func (api InProcessAPI) Sync(ctx context.Context) *doozerpb.Error { return api.s.readIndex(ctx) }
 
 // Subscribe returns a subscription to the changes that g matches. It checks no rights. The
 // subscription counts against the share of permit.
-func (l Local) Subscribe(permit access.Permit, g *store.Glob) (*watch.Subscription, *doozerpb.Error) {
-	return l.s.hub.Subscribe(l.s.shares.Of(permit), g)
+func (api InProcessAPI) Subscribe(permit access.Permit, g *store.Glob) (*watch.Subscription, *doozerpb.Error) {
+	return api.s.hub.Subscribe(api.s.shares.Of(permit), g)
 }
 
 // Commit applies cmd, a write, and returns its rev. It checks no rights, and keeps the author
@@ -34,10 +34,10 @@ func (l Local) Subscribe(permit access.Permit, g *store.Glob) (*watch.Subscripti
 //
 // The revs of conditions on directories must come from this node's state. If cmd is signed and
 // the access rules have changed since, the error is OVERLOADED without a delay.
-func (l Local) Commit(ctx context.Context, permit access.Permit, cmd *store.Command) (int64, *doozerpb.Error) {
-	start := l.s.clock()
-	rev, e := l.s.commit(ctx, permit, cmd)
-	l.s.metrics.observe(wire.VerbTxn, e.GetCode(), time.Duration(l.s.clock()-start))
+func (api InProcessAPI) Commit(ctx context.Context, permit access.Permit, cmd *store.Command) (int64, *doozerpb.Error) {
+	start := api.s.clock()
+	rev, e := api.s.commit(ctx, permit, cmd)
+	api.s.metrics.observe(wire.VerbTxn, e.GetCode(), time.Duration(api.s.clock()-start))
 	return rev, e
 }
 
@@ -50,7 +50,7 @@ func (s *Server) commit(ctx context.Context, permit access.Permit, cmd *store.Co
 		deadline = s.now().Add(maxCommitWait)
 	}
 	to := make(responseChan, 1)
-	c := &pendingWrite{s: s, to: to, verb: wire.VerbTxn}
+	c := &pendingWrite{s: s, sink: to, verb: wire.VerbTxn}
 	if e := c.reserve(permit, cmd); e != nil {
 		return 0, e
 	}

@@ -17,37 +17,37 @@ import (
 // Pipe returns options that connect a Go client to this node in memory. The client acts as the
 // caller of ctx, a result of WithCaller. Its calls are authorized, limited and audited like calls
 // on the client port. stop closes the pipe.
-func (l Local) Pipe(ctx context.Context) (opts []grpc.DialOption, stop func()) {
+func (api InProcessAPI) Pipe(ctx context.Context) (opts []grpc.DialOption, stop func()) {
 	caller, _ := peer.FromContext(ctx)
 	lis := bufconn.Listen(pipeBuffer)
-	srv := grpc.NewServer(l.s.options(Credentials{Listener: provenCaller{insecure.NewCredentials(), caller.AuthInfo}})...)
-	doozerpb.RegisterDoozerServer(l.s.gate.Registrar(srv), l.s)
-	l.s.wg.Go(func() { _ = srv.Serve(pipeListener{lis, caller.Addr}) }) // ends with Stop
+	srv := grpc.NewServer(api.s.options(Credentials{Listener: callerCredentials{insecure.NewCredentials(), caller.AuthInfo}})...)
+	doozerpb.RegisterDoozerServer(api.s.admission.Registrar(srv), api.s)
+	api.s.wg.Go(func() { _ = srv.Serve(pipeListener{lis, caller.Addr}) }) // ends with Stop
 	return []grpc.DialOption{
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return lis.DialContext(ctx) }),
-		grpc.WithPerRPCCredentials(authorization(metadata.ValueFromIncomingContext(ctx, "authorization"))),
+		grpc.WithPerRPCCredentials(authorizationHeader(metadata.ValueFromIncomingContext(ctx, "authorization"))),
 	}, srv.Stop
 }
 
 // pipeBuffer is the size of each direction of a pipe, in bytes.
 const pipeBuffer = 64 << 10
 
-// provenCaller gives each connection the credentials that the caller has proved on another port.
-type provenCaller struct {
+// callerCredentials gives each connection the credentials that the caller has proved on another port.
+type callerCredentials struct {
 	credentials.TransportCredentials
 	info credentials.AuthInfo
 }
 
-func (p provenCaller) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (p callerCredentials) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return c, p.info, nil
 }
 
-// authorization repeats the caller's Authorization header, if it has one.
-type authorization []string
+// authorizationHeader repeats the caller's Authorization header, if it has one.
+type authorizationHeader []string
 
-func (authorization) RequireTransportSecurity() bool { return false }
+func (authorizationHeader) RequireTransportSecurity() bool { return false }
 
-func (a authorization) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+func (a authorizationHeader) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
 	if len(a) == 0 {
 		return nil, nil
 	}

@@ -23,24 +23,24 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// row classifies requests by the nodes that they need.
-type row uint8
+// requestClass classifies requests by the nodes that they need.
+type requestClass uint8
 
 const (
-	isWrite  row = iota // goes through the log
-	isGlobal            // a read that needs a majority
-	isLocal             // needs no other node
+	isWrite  requestClass = iota // goes through the log
+	isGlobal                     // a read that needs a majority
+	isLocal                      // needs no other node
 )
 
 // verbRows returns a request for each verb, and for each option that affects which
 // nodes it needs.
 func verbRows() map[string]struct {
 	req *doozerpb.Request
-	row row
+	row requestClass
 } {
 	type r = struct {
 		req *doozerpb.Request
-		row row
+		row requestClass
 	}
 	get := func(m *doozerpb.GetRequest) *doozerpb.Request {
 		return &doozerpb.Request{Op: &doozerpb.Request_Get{Get: m}}

@@ -18,13 +18,13 @@ import (
 type Metrics struct {
 	registry *prometheus.Registry
 
-	requests [wire.Verbs][wire.CodeCount]atomic.Uint64
-	seconds  [wire.Verbs]prometheus.Observer
+	requests [wire.VerbCount][wire.CodeCount]atomic.Uint64
+	seconds  [wire.VerbCount]prometheus.Observer
 	inFlight atomic.Int64
 
-	watches    watch.Counters
-	leaders    atomic.Uint64
-	lastLeader atomic.Uint64
+	watches       watch.Counters
+	leaderChanges atomic.Uint64
+	lastLeader    atomic.Uint64
 
 	sync, commit, apply prometheus.Histogram
 	checkpoint          prometheus.Histogram
@@ -44,7 +44,7 @@ func NewMetrics() *Metrics {
 		Help:    "Seconds from a request's receipt to its response, by type of request. Streams are not included.",
 		Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16),
 	}, []string{"verb"})
-	for v := range wire.Verbs {
+	for v := range wire.VerbCount {
 		m.seconds[v] = seconds.WithLabelValues(v.String())
 	}
 	disk := prometheus.ExponentialBuckets(0.00005, 2, 18)
@@ -81,7 +81,7 @@ func NewMetrics() *Metrics {
 		counter("doozer_watch_lags_total", "Times a watch's queue overflowed, so that it continued from the history.", &m.watches.Lags),
 		counter("doozer_watch_resyncs_total",
 			"Times the history no longer had a watch's next event, so that it started over with the current files.", &m.watches.Resyncs),
-		counter("doozer_leader_changes_total", "Leader changes seen by this node.", &m.leaders),
+		counter("doozer_leader_changes_total", "Leader changes seen by this node.", &m.leaderChanges),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "doozer_requests_in_flight", Help: "Pending requests and open streams."}, func() float64 {
 			return float64(m.inFlight.Load())
 		}),
@@ -140,7 +140,7 @@ func (m *Metrics) count(v wire.Verb, code doozerpb.Code) {
 // misses a leader that came and went in between.
 func (m *Metrics) observeLeader(id uint64) {
 	if id != 0 && m.lastLeader.Swap(id) != id {
-		m.leaders.Add(1)
+		m.leaderChanges.Add(1)
 	}
 }
 
@@ -160,7 +160,7 @@ func (c requestCollector) Describe(ch chan<- *prometheus.Desc) { ch <- requestDe
 
 func (c requestCollector) Collect(ch chan<- prometheus.Metric) {
 	desc := requestDesc()
-	for v := range wire.Verbs {
+	for v := range wire.VerbCount {
 		for code := range wire.CodeCount {
 			if n := c.m.requests[v][code].Load(); n > 0 {
 				ch <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, float64(n),

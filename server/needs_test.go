@@ -85,7 +85,7 @@ func TestEveryMethodHasAnEntry(t *testing.T) {
 	for service, info := range n.grpc.GetServiceInfo() {
 		for _, m := range info.Methods {
 			name := "/" + service + "/" + m.Name
-			if _, err := n.gate.Unary(testContext(t), nil, &grpc.UnaryServerInfo{FullMethod: name}, next); err != nil {
+			if _, err := n.admission.Unary(testContext(t), nil, &grpc.UnaryServerInfo{FullMethod: name}, next); err != nil {
 				t.Errorf("%s has no row in entries: who may call it? %v", name, err)
 			}
 		}
@@ -207,24 +207,26 @@ func randomScalar(r *rand.Rand, f protoreflect.FieldDescriptor, text string) pro
 	panic("unsupported kind of field: " + f.Kind().String())
 }
 
-// way is a way to send a request to the node. It returns the responses, or only the
+// requestPath is a way to send a request to the node. It returns the responses, or only the
 // first ones of an endless stream, and the code of the error.
-type way func(ctx context.Context, conn from, m protoreflect.MethodDescriptor, req proto.Message) ([]proto.Message, doozerpb.Code)
+type requestPath func(ctx context.Context, conn testCaller, m protoreflect.MethodDescriptor, req proto.Message) ([]proto.Message, doozerpb.Code)
 
-var ways = map[string]way{"call": byCall, "Do": byDo, "Watches": byWatches, "HTTP": byHTTP}
+var requestPaths = map[string]requestPath{"call": byCall, "Do": byDo, "Watches": byWatches, "HTTP": byHTTP}
 
-// from is a caller: its connection, and its token for ways that need no connection.
-type from struct {
+// testCaller is a caller: its connection, and its token for ways that need no connection.
+type testCaller struct {
 	*grpc.ClientConn
 	n     *node
 	token string
 	basic bool // over HTTP, the token is a password
 }
 
-func (n *node) from(name string) from { return from{ClientConn: n.as(name), n: n, token: name} }
+func (n *node) from(name string) testCaller {
+	return testCaller{ClientConn: n.as(name), n: n, token: name}
+}
 
 // byCall sends a request with its own RPC.
-func byCall(ctx context.Context, conn from, m protoreflect.MethodDescriptor, req proto.Message) ([]proto.Message, doozerpb.Code) {
+func byCall(ctx context.Context, conn testCaller, m protoreflect.MethodDescriptor, req proto.Message) ([]proto.Message, doozerpb.Code) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name()))
@@ -253,7 +255,7 @@ func byCall(ctx context.Context, conn from, m protoreflect.MethodDescriptor, req
 }
 
 // byDo sends a request on a Do stream. It returns code -1 if Do doesn't support it.
-func byDo(ctx context.Context, conn from, m protoreflect.MethodDescriptor, req proto.Message) ([]proto.Message, doozerpb.Code) {
+func byDo(ctx context.Context, conn testCaller, m protoreflect.MethodDescriptor, req proto.Message) ([]proto.Message, doozerpb.Code) {
 	one := &doozerpb.Request{Tag: 7}
 	op := one.ProtoReflect().Descriptor().Fields().ByName(protoreflect.Name(strings.ToLower(string(m.Name()))))
 	if op == nil {
@@ -275,7 +277,7 @@ func byDo(ctx context.Context, conn from, m protoreflect.MethodDescriptor, req p
 	return []proto.Message{answer}, answer.Responses[0].GetError().GetCode()
 }
 
-func byWatches(ctx context.Context, conn from, _ protoreflect.MethodDescriptor, req proto.Message) ([]proto.Message, doozerpb.Code) {
+func byWatches(ctx context.Context, conn testCaller, _ protoreflect.MethodDescriptor, req proto.Message) ([]proto.Message, doozerpb.Code) {
 	w, ok := req.(*doozerpb.WatchRequest)
 	if !ok {
 		return nil, -1

@@ -27,8 +27,8 @@ import (
 // pastPaths are the files of TestExactPast. /a/x is a file or a directory.
 var pastPaths = []string{"/a/x", "/a/x/1", "/a/y", "/b/x", "/b/y", "/hot", "/setting"}
 
-// past is a node, and a model of it that forgets nothing.
-type past struct {
+// historyModel is a node, and a model of it that forgets nothing.
+type historyModel struct {
 	*testing.T
 	*node
 	db      *client.Client
@@ -70,12 +70,12 @@ func TestExactPast(t *testing.T) {
 	}
 }
 
-func newPast(t *testing.T) *past {
+func newPast(t *testing.T) *historyModel {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &past{T: t, node: startOn(t, quota.Limits{}, lis), files: []map[string]string{{}}}
+	p := &historyModel{T: t, node: startOn(t, quota.Limits{}, lis), files: []map[string]string{{}}}
 	p.configure(t, store.Config{History: 40, Reserve: 25, ClusterID: [16]byte{1}, Epoch: 1})
 	if p.db, err = client.Open(testContext(t), lis.Addr().String()); err != nil {
 		t.Fatal(err)
@@ -84,10 +84,10 @@ func newPast(t *testing.T) *past {
 	return p
 }
 
-func (p *past) rev() int64 { return int64(len(p.files) - 1) }
+func (p *historyModel) rev() int64 { return int64(len(p.files) - 1) }
 
 // write tries a random write. The busy author also changes the files of the others.
-func (p *past) write(r *rand.Rand) {
+func (p *historyModel) write(r *rand.Rand) {
 	c := store.Command{Kind: store.Write, Author: "busy"}
 	paths := []string{"/hot"}
 	switch n := r.IntN(20); {
@@ -123,7 +123,7 @@ func (p *past) write(r *rand.Rand) {
 
 // check compares the result of a read with the model. Only a read before oldest may be
 // refused.
-func (p *past) check(what string, rev, oldest int64, got, want any, err error) {
+func (p *historyModel) check(what string, rev, oldest int64, got, want any, err error) {
 	p.Helper()
 	if code, e := codeOf(err); err != nil && code == doozerpb.Code_TOO_LATE {
 		if rev >= oldest || e.Rev != oldest {
@@ -142,7 +142,7 @@ func (p *past) check(what string, rev, oldest int64, got, want any, err error) {
 }
 
 // entries returns the paths in a directory of the model.
-func (p *past) entries(dir string, rev int64) (list []string) {
+func (p *historyModel) entries(dir string, rev int64) (list []string) {
 	prefix := strings.TrimSuffix(dir, "/") + "/"
 	for path := range p.files[rev] {
 		if rest, ok := strings.CutPrefix(path, prefix); ok {
@@ -154,7 +154,7 @@ func (p *past) entries(dir string, rev int64) (list []string) {
 	return slices.Compact(list)
 }
 
-func (p *past) checkFiles(rev, oldest int64) {
+func (p *historyModel) checkFiles(rev, oldest int64) {
 	for _, path := range pastPaths {
 		var value, size any = doozerpb.Code_NOENT, doozerpb.Code_NOENT
 		if v, ok := p.files[rev][path]; ok {
@@ -176,7 +176,7 @@ func (p *past) checkFiles(rev, oldest int64) {
 }
 
 // valueAt returns the value of a file that must be readable at rev.
-func (p *past) valueAt(path string, rev int64) string {
+func (p *historyModel) valueAt(path string, rev int64) string {
 	p.Helper()
 	f, err := p.db.Get(p.Context(), path, client.AtRev(rev))
 	if err != nil {
@@ -199,7 +199,7 @@ func receiveAll[T any](stream grpc.ServerStreamingClient[T], err error) (all []*
 	return all, err
 }
 
-func (p *past) checkLists(rev, oldest int64) {
+func (p *historyModel) checkLists(rev, oldest int64) {
 	pages, err := receiveAll(p.client.List(p.Context(), &doozerpb.ListRequest{Dir: "/", Rev: rev}))
 	var paths []string
 	for _, page := range pages {
@@ -224,7 +224,7 @@ func (p *past) checkLists(rev, oldest int64) {
 }
 
 // checkWalk reads files with the Go client, as diff, revert and dump do.
-func (p *past) checkWalk(rev, oldest int64) {
+func (p *historyModel) checkWalk(rev, oldest int64) {
 	for _, glob := range []string{"/a", "/a/**", "/setting", "/setting/**"} {
 		got, want := map[string]string{}, maps.Clone(p.files[rev])
 		var failed error
@@ -254,7 +254,7 @@ func changesAfter(rev int64, events []*doozerpb.Event) (list []string) {
 }
 
 // log returns the events of a log, and the oldest rev that it reports.
-func (p *past) log(req *doozerpb.LogRequest) (events []*doozerpb.Event, oldest int64, err error) {
+func (p *historyModel) log(req *doozerpb.LogRequest) (events []*doozerpb.Event, oldest int64, err error) {
 	pages, err := receiveAll(p.client.Log(p.Context(), req))
 	for _, page := range pages {
 		events = append(events, page.Events...)
@@ -263,7 +263,7 @@ func (p *past) log(req *doozerpb.LogRequest) (events []*doozerpb.Event, oldest i
 	return events, oldest, err
 }
 
-func (p *past) checkLog(rev, oldest int64) {
+func (p *historyModel) checkLog(rev, oldest int64) {
 	events, _, err := p.log(&doozerpb.LogRequest{Glob: "/**", From: rev + 1})
 	p.check("log", rev, oldest, changesAfter(0, events), changesAfter(rev, p.changes), err)
 
@@ -275,7 +275,7 @@ func (p *past) checkLog(rev, oldest int64) {
 
 // checkThinnedLog checks that a log with the thinned part says where it is complete, and
 // that each of its versions can be read.
-func (p *past) checkThinnedLog() {
+func (p *historyModel) checkThinnedLog() {
 	events, oldest, err := p.log(&doozerpb.LogRequest{Glob: "/**", Thinned: true})
 	p.check("thinned log", oldest, oldest, changesAfter(oldest, events), changesAfter(oldest, p.changes), err)
 	for _, e := range events {
@@ -286,7 +286,7 @@ func (p *past) checkThinnedLog() {
 }
 
 // checkWatch checks that a watch delivers all changes after rev, or says that it can't.
-func (p *past) checkWatch(rev, oldest int64) {
+func (p *historyModel) checkWatch(rev, oldest int64) {
 	want := changesAfter(rev, p.changes)
 	for _, noResync := range []bool{false, true} {
 		ctx, cancel := context.WithCancel(testContext(p.T))
@@ -306,7 +306,7 @@ func (p *past) checkWatch(rev, oldest int64) {
 
 // checkBackup verifies a backup, and restores it to every rev, with and without the
 // busy author's file. A restored store must have the files of the model, and load again.
-func (p *past) checkBackup(oldest int64) {
+func (p *historyModel) checkBackup(oldest int64) {
 	b, err := fetchBackup(p.Context(), p.conn)
 	if err == nil {
 		_, _, err = loadBytes(b)

@@ -24,7 +24,7 @@ import (
 // apart from exceptions, which the backup omits.
 // The backup includes every write acknowledged by any node before the call. A local
 // backup includes only what this node has applied.
-func (o operator) Backup(req *doozerpb.BackupRequest, stream grpc.ServerStreamingServer[doozerpb.BackupResponse]) error {
+func (o operatorService) Backup(req *doozerpb.BackupRequest, stream grpc.ServerStreamingServer[doozerpb.BackupResponse]) error {
 	if e := o.s.backup(req, stream); e != nil {
 		return wire.Status(e)
 	}
@@ -44,12 +44,12 @@ func (s *Server) backup(req *doozerpb.BackupRequest, stream grpc.ServerStreaming
 		return e
 	}
 	everything, _ := store.CompileGlob("/**") // always compiles
-	permit := s.machine.Permit(s.gate.Caller(ctx))
-	if err := permit.Find(everything); err != nil {
+	permit := s.machine.Permit(s.admission.Caller(ctx))
+	if err := permit.CheckGlob(everything); err != nil {
 		return wire.ErrorOf(err)
 	}
 	b := &backupSender{s: s, stream: stream, share: s.shares.Of(permit)}
-	if permit.Whole(everything) != nil {
+	if permit.CheckWholeGlob(everything) != nil {
 		b.omit = permit.Hides
 	}
 	if e := b.reserve(); e != nil {
@@ -106,11 +106,11 @@ func (b *backupSender) reserve() *doozerpb.Error {
 // reserveCopy reserves the memory for a backup that omits files, which needs a second
 // copy of the state.
 func (s *Server) reserveCopy() *doozerpb.Error {
-	if !s.machine.FitsTwice() {
+	if !s.machine.HasMemoryForCopy() {
 		return wire.Errorf(doozerpb.Code_TOO_LARGE,
 			"a backup without excepted files needs a second copy of the store, and the nodes have too little memory for it: use a key without exceptions")
 	}
-	if s.copying.Swap(true) {
+	if s.sendingRedacted.Swap(true) {
 		return wire.Errorf(doozerpb.Code_OVERLOADED,
 			"node %s is already sending a backup without excepted files: wait for it to finish, or use another node", s.cfg.Name)
 	}
@@ -120,7 +120,7 @@ func (s *Server) reserveCopy() *doozerpb.Error {
 // release undoes reserve.
 func (b *backupSender) release() {
 	if b.omit != nil {
-		b.s.copying.Store(false)
+		b.s.sendingRedacted.Store(false)
 	}
 	b.share.Release(quota.Backups, 1)
 	b.s.backups.Add(-1)
@@ -144,15 +144,15 @@ func (b *backupSender) errorOf(err error) *doozerpb.Error {
 	if errors.Is(err, state.ErrImageDropped) || errors.Is(err, spool.ErrNoRoom) {
 		return wire.Overloaded("node %s has aborted the backup: %v; start it again", b.s.cfg.Name, err)
 	}
-	return wire.ConsensusError(err, b.s.age())
+	return wire.ConsensusError(err, b.s.ageWithoutQuorum())
 }
 
 // backupHeader returns the header of a backup of the state in export.
 func (s *Server) backupHeader(export *state.Backup) ([]byte, error) {
 	sum := export.Summary
 	h := backup.Header{
-		History: hex.EncodeToString(s.cfg.History), Taken: s.now().UTC(),
-		Node: s.cfg.Name, Version: s.cfg.Version, Keyed: s.gate.Keyed(), Size: export.Size,
+		History: hex.EncodeToString(s.cfg.TimelineID), Taken: s.now().UTC(),
+		Node: s.cfg.Name, Version: s.cfg.Version, Keyed: s.admission.HasKeys(), Size: export.Size,
 		Cluster: hex.EncodeToString(sum.Config.ClusterID[:]), Epoch: sum.Config.Epoch,
 		Rev: sum.Rev, Oldest: sum.Oldest, Files: sum.Files, Time: time.Unix(0, sum.Time).UTC(),
 	}
@@ -211,7 +211,7 @@ func (b *backupSender) send() error {
 		if n > 0 {
 			*part = (*part)[:n]
 			head := mem.SliceBuffer(wire.AppendLen(nil, fieldBackupData, n))
-			if err := b.stream.SendMsg(&wire.Encoded{Parts: mem.BufferSlice{head, mem.NewBuffer(part, pool)}}); err != nil {
+			if err := b.stream.SendMsg(&wire.EncodedMessage{Parts: mem.BufferSlice{head, mem.NewBuffer(part, pool)}}); err != nil {
 				return err
 			}
 			b.sent.Add(1)

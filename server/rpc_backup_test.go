@@ -46,7 +46,7 @@ func loadBytes(b []byte) (backup.Header, *store.Store, error) {
 }
 
 func TestBackup(t *testing.T) {
-	n := startOn(t, quota.Limits{}, bufconn.Listen(1<<20), func(c *Config) { c.History = []byte{0xab, 0xcd} })
+	n := startOn(t, quota.Limits{}, bufconn.Listen(1<<20), func(c *Config) { c.TimelineID = []byte{0xab, 0xcd} })
 	ctx := testContext(t)
 	for i := range 200 {
 		n.set(t, fmt.Sprintf("/%d", i%70), strings.Repeat("v", i))

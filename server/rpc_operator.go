@@ -21,15 +21,15 @@ type Members interface {
 	Change() string
 }
 
-// operator implements doozerpb.OperatorServer. guard has already checked that the
+// operatorService implements doozerpb.OperatorServer. guard has already checked that the
 // callers are admins where entries requires it.
-type operator struct {
+type operatorService struct {
 	doozerpb.UnimplementedOperatorServer
 	s *Server
 }
 
 // Join implements doozerpb.OperatorServer.
-func (o operator) Join(ctx context.Context, r *doozerpb.JoinRequest) (*doozerpb.JoinResponse, error) {
+func (o operatorService) Join(ctx context.Context, r *doozerpb.JoinRequest) (*doozerpb.JoinResponse, error) {
 	by, e := o.begin(ctx)
 	if e != nil {
 		return nil, wire.Status(e)
@@ -43,7 +43,7 @@ func (o operator) Join(ctx context.Context, r *doozerpb.JoinRequest) (*doozerpb.
 }
 
 // Wish implements doozerpb.OperatorServer.
-func (o operator) Wish(ctx context.Context, r *doozerpb.WishRequest) (*doozerpb.WishResponse, error) {
+func (o operatorService) Wish(ctx context.Context, r *doozerpb.WishRequest) (*doozerpb.WishResponse, error) {
 	by, e := o.begin(ctx)
 	if e != nil {
 		return nil, wire.Status(e)
@@ -57,7 +57,7 @@ func (o operator) Wish(ctx context.Context, r *doozerpb.WishRequest) (*doozerpb.
 }
 
 // Who implements doozerpb.OperatorServer.
-func (o operator) Who(context.Context, *doozerpb.WhoRequest) (*doozerpb.WhoResponse, error) {
+func (o operatorService) Who(context.Context, *doozerpb.WhoRequest) (*doozerpb.WhoResponse, error) {
 	if o.s.cfg.Members == nil {
 		return nil, wire.Status(noMembers())
 	}
@@ -73,7 +73,7 @@ func noMembers() *doozerpb.Error {
 // begin returns the caller's name, after this node has applied every write
 // acknowledged before the call. It returns an error if this node can't change the
 // members.
-func (o operator) begin(ctx context.Context) (by string, e *doozerpb.Error) {
+func (o operatorService) begin(ctx context.Context) (by string, e *doozerpb.Error) {
 	if e := o.s.unavailable(); e != nil {
 		return "", e
 	}
@@ -83,5 +83,5 @@ func (o operator) begin(ctx context.Context) (by string, e *doozerpb.Error) {
 	if e := o.s.readIndex(ctx); e != nil {
 		return "", e
 	}
-	return o.s.machine.Permit(o.s.gate.Caller(ctx)).Who(), nil
+	return o.s.machine.Permit(o.s.admission.Caller(ctx)).Author(), nil
 }

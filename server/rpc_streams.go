@@ -26,12 +26,12 @@ import (
 // incomplete.
 func (s *Server) List(req *doozerpb.ListRequest, stream grpc.ServerStreamingServer[doozerpb.ListResponse]) error {
 	ctx := stream.Context()
-	return s.stream(ctx, wire.VerbList, func() *doozerpb.Error {
-		l, e := s.newLister(s.gate.Caller(ctx), req)
+	return s.serveStream(ctx, wire.VerbList, func() *doozerpb.Error {
+		l, e := s.newLister(s.admission.Caller(ctx), req)
 		if e != nil {
 			return e
 		}
-		if e := s.prepare(ctx, l.scan.Rev, req.Local); e != nil {
+		if e := s.awaitReadable(ctx, l.scan.Rev, req.Local); e != nil {
 			return e
 		}
 		// page calls alive each time before it acquires the lock, not only once per
@@ -46,7 +46,7 @@ func (s *Server) List(req *doozerpb.ListRequest, stream grpc.ServerStreamingServ
 		age := s.dataAge(req.Local)
 		for ended := false; !ended; {
 			var p *wire.Page
-			p, ended, e = s.page(ctx, l, alive)
+			p, ended, e = s.nextPage(ctx, l, alive)
 			if e != nil {
 				return e
 			}
@@ -71,7 +71,7 @@ func (s *Server) List(req *doozerpb.ListRequest, stream grpc.ServerStreamingServ
 // one message, because callers need its Oldest.
 func (s *Server) Log(req *doozerpb.LogRequest, stream grpc.ServerStreamingServer[doozerpb.LogResponse]) error {
 	ctx := stream.Context()
-	return s.stream(ctx, wire.VerbLog, func() *doozerpb.Error {
+	return s.serveStream(ctx, wire.VerbLog, func() *doozerpb.Error {
 		return s.logChanges(ctx, req, stream.Send)
 	})
 }
@@ -88,11 +88,11 @@ func (s *Server) logChanges(ctx context.Context, req *doozerpb.LogRequest, send 
 	if req.From < 0 || req.To < 0 || req.To != 0 && req.To < req.From {
 		return wire.Errorf(doozerpb.Code_BAD_REQUEST, "from and to can't be negative, and to can't be before from")
 	}
-	if e := s.prepare(ctx, 0, req.Local); e != nil {
+	if e := s.awaitReadable(ctx, 0, req.Local); e != nil {
 		return e
 	}
 	age := s.dataAge(req.Local)
-	c := &changeScan{who: s.gate.Caller(ctx), glob: glob, span: store.Span{From: req.From, To: req.To, Thinned: req.Thinned}}
+	c := &changeScan{who: s.admission.Caller(ctx), glob: glob, span: store.Span{From: req.From, To: req.To, Thinned: req.Thinned}}
 	s.machine.ViewFor(c.who, func(v state.View) {
 		c.reach, _ = v.Reach(c.glob) // Events reports a denial
 		if c.span.To == 0 || c.span.To > v.Rev() {
@@ -189,7 +189,7 @@ func (c *changeScan) skips(e *store.Event) bool {
 // discarded one of them meanwhile. It takes a single turn, which bounds the memory of all such
 // searches.
 func (s *Server) skipToNewest(ctx context.Context, c *changeScan, limit int) (e *doozerpb.Error) {
-	err := s.gate.ShareOf(ctx).InTurn(ctx, func() {
+	err := s.admission.ShareOf(ctx).InTurn(ctx, func() {
 		var newest []*store.Event // a ring of the last limit matches
 		all := 0
 		for span, more := c.span, true; more && e == nil && ctx.Err() == nil; {
@@ -217,11 +217,11 @@ func (s *Server) skipToNewest(ctx context.Context, c *changeScan, limit int) (e 
 // Watch implements doozerpb.DoozerServer.
 func (s *Server) Watch(req *doozerpb.WatchRequest, stream grpc.ServerStreamingServer[doozerpb.WatchResponse]) error {
 	ctx := stream.Context()
-	return s.stream(ctx, wire.VerbWatch, func() *doozerpb.Error { return s.hub.Watch(stream, s.gate.Caller(ctx), req) })
+	return s.serveStream(ctx, wire.VerbWatch, func() *doozerpb.Error { return s.hub.Watch(stream, s.admission.Caller(ctx), req) })
 }
 
 // Watches implements doozerpb.DoozerServer.
 func (s *Server) Watches(stream grpc.BidiStreamingServer[doozerpb.WatchesRequest, doozerpb.WatchesResponse]) error {
 	ctx := stream.Context()
-	return s.stream(ctx, wire.VerbWatch, func() *doozerpb.Error { return s.hub.Watches(stream, s.gate.Caller(ctx), s.wg.Go) })
+	return s.serveStream(ctx, wire.VerbWatch, func() *doozerpb.Error { return s.hub.Watches(stream, s.admission.Caller(ctx), s.wg.Go) })
 }

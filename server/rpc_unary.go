@@ -19,9 +19,9 @@ import (
 // compares the results. A handler reads while holding the state's lock, and creates
 // the header afterwards. So the header's rev is never older than the content.
 
-// unary runs a unary RPC. It checks that the node accepts requests, and updates the
+// serveUnary runs a unary RPC. It checks that the node accepts requests, and updates the
 // metrics.
-func unary[T any](s *Server, v wire.Verb, fn func() (*T, *doozerpb.Error)) (*T, error) {
+func serveUnary[T any](s *Server, v wire.Verb, fn func() (*T, *doozerpb.Error)) (*T, error) {
 	start := s.clock()
 	s.metrics.inFlight.Add(1)
 	defer s.metrics.inFlight.Add(-1)
@@ -37,11 +37,11 @@ func unary[T any](s *Server, v wire.Verb, fn func() (*T, *doozerpb.Error)) (*T, 
 	return out, nil
 }
 
-// stream is like unary for a streaming RPC, but doesn't measure the duration. fn
+// serveStream is like unary for a streaming RPC, but doesn't measure the duration. fn
 // may return nil if the stream is broken, because the caller would not receive an
 // error. stream checks only at the start whether the node accepts requests. Long
 // streams must check again themselves.
-func (s *Server) stream(ctx context.Context, v wire.Verb, fn func() *doozerpb.Error) error {
+func (s *Server) serveStream(ctx context.Context, v wire.Verb, fn func() *doozerpb.Error) error {
 	s.metrics.inFlight.Add(1)
 	defer s.metrics.inFlight.Add(-1)
 	e := s.unavailable()
@@ -57,14 +57,14 @@ func (s *Server) stream(ctx context.Context, v wire.Verb, fn func() *doozerpb.Er
 
 // Get implements doozerpb.DoozerServer.
 func (s *Server) Get(ctx context.Context, req *doozerpb.GetRequest) (*doozerpb.GetResponse, error) {
-	return unary(s, wire.VerbGet, func() (*doozerpb.GetResponse, *doozerpb.Error) {
-		return s.readFile(ctx, s.gate.Caller(ctx), req)
+	return serveUnary(s, wire.VerbGet, func() (*doozerpb.GetResponse, *doozerpb.Error) {
+		return s.readFile(ctx, s.admission.Caller(ctx), req)
 	})
 }
 
 // readFile performs a Get with the rights of who.
 func (s *Server) readFile(ctx context.Context, who access.Caller, req *doozerpb.GetRequest) (*doozerpb.GetResponse, *doozerpb.Error) {
-	if e := s.prepare(ctx, req.Rev, req.Local); e != nil {
+	if e := s.awaitReadable(ctx, req.Rev, req.Local); e != nil {
 		return nil, e
 	}
 	age := s.dataAge(req.Local)
@@ -79,14 +79,14 @@ func (s *Server) readFile(ctx context.Context, who access.Caller, req *doozerpb.
 
 // Stat implements doozerpb.DoozerServer.
 func (s *Server) Stat(ctx context.Context, req *doozerpb.StatRequest) (*doozerpb.StatResponse, error) {
-	return unary(s, wire.VerbStat, func() (*doozerpb.StatResponse, *doozerpb.Error) {
-		if e := s.prepare(ctx, req.Rev, req.Local); e != nil {
+	return serveUnary(s, wire.VerbStat, func() (*doozerpb.StatResponse, *doozerpb.Error) {
+		if e := s.awaitReadable(ctx, req.Rev, req.Local); e != nil {
 			return nil, e
 		}
 		age := s.dataAge(req.Local)
 		var info store.Info
 		var err *store.Error
-		s.machine.ViewFor(s.gate.Caller(ctx), func(v state.View) { info, err = v.Stat(req.Path, req.Rev) })
+		s.machine.ViewFor(s.admission.Caller(ctx), func(v state.View) { info, err = v.Stat(req.Path, req.Rev) })
 		if err != nil {
 			return nil, wire.ErrorOf(err)
 		}
@@ -96,14 +96,14 @@ func (s *Server) Stat(ctx context.Context, req *doozerpb.StatRequest) (*doozerpb
 
 // Rev implements doozerpb.DoozerServer.
 func (s *Server) Rev(ctx context.Context, req *doozerpb.RevRequest) (*doozerpb.RevResponse, error) {
-	return unary(s, wire.VerbRev, func() (*doozerpb.RevResponse, *doozerpb.Error) {
-		if e := s.prepare(ctx, 0, req.Local); e != nil {
+	return serveUnary(s, wire.VerbRev, func() (*doozerpb.RevResponse, *doozerpb.Error) {
+		if e := s.awaitReadable(ctx, 0, req.Local); e != nil {
 			return nil, e
 		}
 		age := s.dataAge(req.Local)
 		var m *doozerpb.RevResponse
 		var err *store.Error
-		s.machine.ViewFor(s.gate.Caller(ctx), func(v state.View) { m, err = s.revs(v, req.Glob, req.Limits) })
+		s.machine.ViewFor(s.admission.Caller(ctx), func(v state.View) { m, err = s.revRange(v, req.Glob, req.Limits) })
 		if err != nil {
 			return nil, wire.ErrorOf(err)
 		}
@@ -114,7 +114,7 @@ func (s *Server) Rev(ctx context.Context, req *doozerpb.RevRequest) (*doozerpb.R
 
 // Set implements doozerpb.DoozerServer.
 func (s *Server) Set(ctx context.Context, req *doozerpb.SetRequest) (*doozerpb.SetResponse, error) {
-	return unary(s, wire.VerbSet, func() (*doozerpb.SetResponse, *doozerpb.Error) {
+	return serveUnary(s, wire.VerbSet, func() (*doozerpb.SetResponse, *doozerpb.Error) {
 		a, e := s.write(ctx, &wire.Request{
 			Verb: wire.VerbSet, Path: req.Path, Value: req.Value, Text: req.Message,
 			Cond: req.If.GetKind(), CondRev: req.If.GetRev(), ID: wire.WriteIDOf(req.Id),
@@ -128,7 +128,7 @@ func (s *Server) Set(ctx context.Context, req *doozerpb.SetRequest) (*doozerpb.S
 
 // Del implements doozerpb.DoozerServer.
 func (s *Server) Del(ctx context.Context, req *doozerpb.DelRequest) (*doozerpb.DelResponse, error) {
-	return unary(s, wire.VerbDel, func() (*doozerpb.DelResponse, *doozerpb.Error) {
+	return serveUnary(s, wire.VerbDel, func() (*doozerpb.DelResponse, *doozerpb.Error) {
 		a, e := s.write(ctx, &wire.Request{
 			Verb: wire.VerbDel, Path: req.Path, Text: req.Message,
 			Cond: req.If.GetKind(), CondRev: req.If.GetRev(), ID: wire.WriteIDOf(req.Id),
@@ -142,7 +142,7 @@ func (s *Server) Del(ctx context.Context, req *doozerpb.DelRequest) (*doozerpb.D
 
 // Txn implements doozerpb.DoozerServer.
 func (s *Server) Txn(ctx context.Context, req *doozerpb.TxnRequest) (*doozerpb.TxnResponse, error) {
-	return unary(s, wire.VerbTxn, func() (*doozerpb.TxnResponse, *doozerpb.Error) {
+	return serveUnary(s, wire.VerbTxn, func() (*doozerpb.TxnResponse, *doozerpb.Error) {
 		a, e := s.write(ctx, &wire.Request{Verb: wire.VerbTxn, Msg: req})
 		if e != nil {
 			return nil, e
@@ -153,7 +153,7 @@ func (s *Server) Txn(ctx context.Context, req *doozerpb.TxnRequest) (*doozerpb.T
 
 // Nop implements doozerpb.DoozerServer.
 func (s *Server) Nop(ctx context.Context, _ *doozerpb.NopRequest) (*doozerpb.NopResponse, error) {
-	return unary(s, wire.VerbNop, func() (*doozerpb.NopResponse, *doozerpb.Error) {
+	return serveUnary(s, wire.VerbNop, func() (*doozerpb.NopResponse, *doozerpb.Error) {
 		if _, e := s.write(ctx, &wire.Request{Verb: wire.VerbNop}); e != nil {
 			return nil, e
 		}
@@ -163,7 +163,7 @@ func (s *Server) Nop(ctx context.Context, _ *doozerpb.NopRequest) (*doozerpb.Nop
 
 // Register implements doozerpb.DoozerServer.
 func (s *Server) Register(ctx context.Context, _ *doozerpb.RegisterRequest) (*doozerpb.RegisterResponse, error) {
-	return unary(s, wire.VerbRegister, func() (*doozerpb.RegisterResponse, *doozerpb.Error) {
+	return serveUnary(s, wire.VerbRegister, func() (*doozerpb.RegisterResponse, *doozerpb.Error) {
 		a, e := s.write(ctx, &wire.Request{Verb: wire.VerbRegister})
 		if e != nil {
 			return nil, e
@@ -176,10 +176,10 @@ func (s *Server) Register(ctx context.Context, _ *doozerpb.RegisterRequest) (*do
 
 // Await implements doozerpb.DoozerServer.
 func (s *Server) Await(ctx context.Context, req *doozerpb.AwaitRequest) (*doozerpb.AwaitResponse, error) {
-	return unary(s, wire.VerbAwait, func() (*doozerpb.AwaitResponse, *doozerpb.Error) {
+	return serveUnary(s, wire.VerbAwait, func() (*doozerpb.AwaitResponse, *doozerpb.Error) {
 		ctx, cancel := context.WithTimeout(ctx, s.limits.TimeLeft(ctx))
 		defer cancel()
-		r, e := s.hub.Await(ctx, s.gate.Caller(ctx), req)
+		r, e := s.hub.Await(ctx, s.admission.Caller(ctx), req)
 		if e != nil {
 			return nil, e
 		}
@@ -190,8 +190,8 @@ func (s *Server) Await(ctx context.Context, req *doozerpb.AwaitRequest) (*doozer
 
 // Self implements doozerpb.DoozerServer.
 func (s *Server) Self(ctx context.Context, req *doozerpb.SelfRequest) (*doozerpb.SelfResponse, error) {
-	return unary(s, wire.VerbSelf, func() (*doozerpb.SelfResponse, *doozerpb.Error) {
-		r, e := s.self(s.gate.Caller(ctx), req.GetRights())
+	return serveUnary(s, wire.VerbSelf, func() (*doozerpb.SelfResponse, *doozerpb.Error) {
+		r, e := s.self(s.admission.Caller(ctx), req.GetRights())
 		if e != nil {
 			return nil, e
 		}
@@ -203,17 +203,17 @@ func (s *Server) Self(ctx context.Context, req *doozerpb.SelfRequest) (*doozerpb
 // self returns the names of this node and of the caller, without a header.
 func (s *Server) self(who access.Caller, withRights bool) (*doozerpb.SelfResponse, *doozerpb.Error) {
 	permit := s.machine.Permit(who)
-	if err := permit.Known(); err != nil {
+	if err := permit.CheckKnown(); err != nil {
 		return nil, wire.ErrorOf(err)
 	}
-	s.fresh.Hurry() // clients send self when a call is late, to learn whether they should leave
+	s.fresh.ConfirmSoon() // clients send self when a call is late, to learn whether they should leave
 	res := &doozerpb.SelfResponse{
-		Name: s.cfg.Name, Version: s.cfg.Version, Identity: permit.Who(),
-		ProgressMs: uint32(s.hub.Crowding().Milliseconds()),
+		Name: s.cfg.Name, Version: s.cfg.Version, Identity: permit.Author(),
+		ProgressMs: uint32(s.hub.CrowdedProgressInterval().Milliseconds()),
 	}
 	if withRights {
 		res.Rights = &doozerpb.Rights{
-			Readable: permit.Readable(), Writable: permit.Writable(), Excepted: strings.Fields(permit.Exceptions()),
+			Readable: permit.ReadableDirs(), Writable: permit.WritableGlobs(), Excepted: strings.Fields(permit.Exceptions()),
 		}
 	}
 	return res, nil
@@ -221,8 +221,8 @@ func (s *Server) self(who access.Caller, withRights bool) (*doozerpb.SelfRespons
 
 // Status implements doozerpb.DoozerServer.
 func (s *Server) Status(ctx context.Context, req *doozerpb.StatusRequest) (*doozerpb.StatusResponse, error) {
-	return unary(s, wire.VerbStatus, func() (*doozerpb.StatusResponse, *doozerpb.Error) {
-		r, e := s.statusResponse(s.gate.Caller(ctx))
+	return serveUnary(s, wire.VerbStatus, func() (*doozerpb.StatusResponse, *doozerpb.Error) {
+		r, e := s.statusResponse(s.admission.Caller(ctx))
 		if e != nil {
 			return nil, e
 		}

@@ -18,7 +18,7 @@ func mayUseReserve(cmd *store.Command) bool {
 		if op.Del {
 			continue
 		}
-		if len(op.Value) > maxReserveValue || !coordinates(op, cmd.Message) {
+		if len(op.Value) > maxReserveValue || !isCoordinationFile(op, cmd.Message) {
 			return false
 		}
 		writes = true
@@ -26,7 +26,7 @@ func mayUseReserve(cmd *store.Command) bool {
 	return writes
 }
 
-func coordinates(op store.Op, message string) bool {
+func isCoordinationFile(op store.Op, message string) bool {
 	switch livestate.KindOf(op.Path, op.Value) {
 	case livestate.Sessions, livestate.Locks, livestate.Services, livestate.Runs, livestate.EtcdLeases:
 		return true

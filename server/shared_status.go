@@ -22,7 +22,7 @@ import (
 // others hold the state's lock.
 func (s *Server) statusResponse(who access.Caller) (*doozerpb.StatusResponse, *doozerpb.Error) {
 	permit := s.machine.Permit(who)
-	if err := permit.Known(); err != nil {
+	if err := permit.CheckKnown(); err != nil {
 		return nil, wire.ErrorOf(err)
 	}
 	st := s.consensus.Status()
@@ -46,10 +46,10 @@ func (s *Server) statusResponse(who access.Caller) (*doozerpb.StatusResponse, *d
 		Started:         s.started.UnixNano(),
 		Hash:            m.Hash,
 		Clock:           s.now().UnixNano(),
-		NotReady:        s.notReady(),
+		NotReady:        s.notReadyReason(),
 	}
 	r.Header.Rev = m.Rev
-	if permit.Whole(store.Below("/")) != nil {
+	if permit.CheckWholeGlob(store.Below("/")) != nil {
 		r.Hash = 0
 	} else {
 		r.Footprint = s.footprint()
@@ -124,7 +124,7 @@ func (s *Server) addProgress(ctx context.Context, members []*doozerpb.Member) {
 	if leader == 0 || leader == s.cfg.Node || s.cfg.AskLeader == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaderAnswers)
+	ctx, cancel := context.WithTimeout(ctx, askLeaderTimeout)
 	defer cancel()
 	for _, known := range s.cfg.AskLeader(ctx, leader) {
 		for _, m := range members {
@@ -150,7 +150,7 @@ func role(name string) doozerpb.StatusResponse_Role {
 	}
 }
 
-// statusCache caches the result of Consensus.Status for statusEvery.
+// statusCache caches the result of Consensus.Status for statusMaxAge.
 type statusCache struct {
 	p atomic.Pointer[cachedStatus]
 	// busy is set while a caller refreshes the cache. Meanwhile, other callers use
@@ -163,10 +163,10 @@ type cachedStatus struct {
 	at int64 // Server.clock
 }
 
-// currentStatus returns a status that is at most about statusEvery old.
+// currentStatus returns a status that is at most about statusMaxAge old.
 func (s *Server) currentStatus(now int64) *cachedStatus {
 	c := s.status.p.Load()
-	if c != nil && now-c.at < int64(statusEvery) {
+	if c != nil && now-c.at < int64(statusMaxAge) {
 		return c
 	}
 	if c != nil && !s.status.busy.CompareAndSwap(false, true) {
@@ -188,25 +188,25 @@ func (c *cachedStatus) leaderAge(now int64) time.Duration {
 	return c.Age + time.Duration(max(0, now-c.at))
 }
 
-// headerAge returns the time for which the node has lacked a majority. Clients leave at a
+// ageWithoutQuorumAt returns the time for which the node has lacked a majority. Clients leave at a
 // second. A leader that is silent shows this soonest. An overdue confirmation
 // counts too. So clients also leave a follower whose disk is much slower than the
 // others, but stay at a distant one.
 //
 // A leader gets more time, because no other node is faster. After an election on thin links
 // it waits for seconds, and clients that left would send their large writes again.
-func (s *Server) headerAge(st *cachedStatus, now int64) time.Duration {
+func (s *Server) ageWithoutQuorumAt(st *cachedStatus, now int64) time.Duration {
 	allowed := max(s.cfg.ElectionTimeout, minConfirmTime)
 	if st.Leader == st.ID {
 		allowed = s.fresh.CutOffAfter()
 	}
-	return max(st.leaderAge(now), s.fresh.Wait()-allowed)
+	return max(st.leaderAge(now), s.fresh.PendingFor()-allowed)
 }
 
-// age returns the current headerAge.
-func (s *Server) age() time.Duration {
+// ageWithoutQuorum returns the current ageWithoutQuorumAt.
+func (s *Server) ageWithoutQuorum() time.Duration {
 	now := s.clock()
-	return s.headerAge(s.currentStatus(now), now)
+	return s.ageWithoutQuorumAt(s.currentStatus(now), now)
 }
 
 // header returns the header for a response. Call it after reading the content, so
@@ -220,9 +220,9 @@ func (s *Server) header() *doozerpb.Header {
 		Epoch:     cluster.Epoch,
 		Node:      s.cfg.Node,
 		Rev:       s.machine.Rev(),
-		AgeMs:     uint64(s.headerAge(st, now).Milliseconds()),
+		AgeMs:     uint64(s.ageWithoutQuorumAt(st, now).Milliseconds()),
 		Leader:    st.Leader,
-		History:   s.cfg.History,
+		History:   s.cfg.TimelineID,
 	}
 }
 
@@ -256,10 +256,10 @@ func (s *Server) appendReadHeader(b []byte, num protowire.Number, dataAge uint64
 	st := s.currentStatus(now)
 	cluster := s.machine.Cluster()
 	rev := uint64(s.machine.Rev())
-	cutOff := uint64(s.headerAge(st, now).Milliseconds())
+	cutOff := uint64(s.ageWithoutQuorumAt(st, now).Milliseconds())
 	age := max(cutOff, dataAge)
 	n := wire.BytesSize(len(cluster.ID)) + wire.UintSize(cluster.Epoch) + wire.UintSize(s.cfg.Node) +
-		wire.UintSize(rev) + wire.UintSize(age) + wire.UintSize(st.Leader) + wire.BytesSize(len(s.cfg.History)) +
+		wire.UintSize(rev) + wire.UintSize(age) + wire.UintSize(st.Leader) + wire.BytesSize(len(s.cfg.TimelineID)) +
 		wire.UintSize(age-cutOff)
 	b = wire.AppendLen(b, num, n)
 	b = wire.AppendBytes(b, 1, cluster.ID)
@@ -268,6 +268,6 @@ func (s *Server) appendReadHeader(b []byte, num protowire.Number, dataAge uint64
 	b = wire.AppendUint(b, 4, rev)
 	b = wire.AppendUint(b, 5, age)
 	b = wire.AppendUint(b, 6, st.Leader)
-	b = wire.AppendBytes(b, 7, s.cfg.History)
+	b = wire.AppendBytes(b, 7, s.cfg.TimelineID)
 	return wire.AppendUint(b, 8, age-cutOff)
 }

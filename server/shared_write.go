@@ -44,7 +44,7 @@ type pendingWrite struct {
 	bytes int          // what it counts against quota.ProposalBytes
 	// hasSteps reports whether a heavy write has its part of the budget of heavy writes.
 	hasSteps bool
-	to       sink
+	sink     responseSink
 	tag      uint64
 	verb     wire.Verb
 	size     int
@@ -56,71 +56,71 @@ type pendingWrite struct {
 
 // Stages of a pendingWrite.
 const (
-	checking  = iota // the access rules are being checked; nothing is proposed
-	proposed         // it may be applied
-	withdrawn        // the caller has left before it was proposed
+	stageChecking  = iota // the access rules are being checked; nothing is proposed
+	stageProposed         // it may be applied
+	stageWithdrawn        // the caller has left before it was proposed
 )
 
-// sink receives the response to a request. deliver is called from any goroutine,
+// responseSink receives the response to a request. deliver is called from any goroutine,
 // usually the applier's, and must not block.
-type sink interface{ deliver(wire.Response) }
+type responseSink interface{ deliver(wire.Response) }
 
 // done is the callback of Propose. If the access rules have changed since the
 // command was checked, the command is checked and proposed again, and done runs
 // again.
-func (c *pendingWrite) done(result any, err error) {
+func (pw *pendingWrite) done(result any, err error) {
 	if res, ok := result.(*store.Result); ok && res.Err != nil && res.Err.Code == store.RulesChanged {
-		c.stage.Store(checking)
-		c.recheck(nil) // this node has applied the change of the rules
+		pw.stage.Store(stageChecking)
+		pw.recheck(nil) // this node has applied the change of the rules
 		return
 	}
-	c.deliver(c.response(result, err))
+	pw.deliver(pw.response(result, err))
 }
 
 // reserve counts the write against the identity's share until deliver. It returns
 // an error if that exceeds the share. Callers encode cmd only afterwards, so that a
 // refusal makes no garbage.
-func (c *pendingWrite) reserve(permit access.Permit, cmd *store.Command) *doozerpb.Error {
-	h := c.s.shares.Of(permit)
+func (pw *pendingWrite) reserve(permit access.Permit, cmd *store.Command) *doozerpb.Error {
+	h := pw.s.shares.Of(permit)
 	if e := h.Reserve(quota.Proposals, 1); e != nil {
 		return e
 	}
-	c.bytes = max(0, cmd.Size()-heartbeatBytes)
-	if e := h.Reserve(quota.ProposalBytes, c.bytes); e != nil {
+	pw.bytes = max(0, cmd.Size()-uncountedWriteBytes)
+	if e := h.Reserve(quota.ProposalBytes, pw.bytes); e != nil {
 		h.Release(quota.Proposals, 1)
 		return e
 	}
-	c.steps = c.s.cost(cmd)
-	if e := h.Reserve(quota.ProposalSteps, c.countedSteps()); e != nil {
+	pw.steps = pw.s.cost(cmd)
+	if e := h.Reserve(quota.ProposalSteps, pw.countedSteps()); e != nil {
 		h.Release(quota.Proposals, 1)
-		h.Release(quota.ProposalBytes, c.bytes)
+		h.Release(quota.ProposalBytes, pw.bytes)
 		return e
 	}
-	c.share = h
-	c.hasSteps = c.steps > quota.HeavySteps && h.TrySteps(c.steps)
+	pw.share = h
+	pw.hasSteps = pw.steps > quota.HeavySteps && h.TrySteps(pw.steps)
 	return nil
 }
 
-// heartbeatBytes is the Command.Size of a write that the large writes of others can't keep out.
+// uncountedWriteBytes is the Command.Size of a write that the large writes of others can't keep out.
 // The number of pending writes bounds the sum of these bytes.
-const heartbeatBytes = 768
+const uncountedWriteBytes = 768
 
 // countedSteps returns the steps that count against quota.ProposalSteps.
-func (c *pendingWrite) countedSteps() int {
-	return max(0, min(c.steps, quota.HeavySteps)-quota.FreeSteps)
+func (pw *pendingWrite) countedSteps() int {
+	return max(0, min(pw.steps, quota.HeavySteps)-quota.FreeSteps)
 }
 
 // mustWait reports whether awaitSteps must be called before the write is proposed.
-func (c *pendingWrite) mustWait() bool { return c.steps > quota.HeavySteps && !c.hasSteps }
+func (pw *pendingWrite) mustWait() bool { return pw.steps > quota.HeavySteps && !pw.hasSteps }
 
 // awaitSteps waits until other heavy writes have been applied.
-func (c *pendingWrite) awaitSteps(ctx context.Context) *doozerpb.Error {
-	ctx, cancel := context.WithDeadline(ctx, c.Deadline)
+func (pw *pendingWrite) awaitSteps(ctx context.Context) *doozerpb.Error {
+	ctx, cancel := context.WithDeadline(ctx, pw.Deadline)
 	defer cancel()
-	if c.share.AwaitSteps(ctx, c.steps) != nil {
+	if pw.share.AwaitSteps(ctx, pw.steps) != nil {
 		return wire.Overloaded("the node is busy with other large writes; nothing was done")
 	}
-	c.hasSteps = true
+	pw.hasSteps = true
 	return nil
 }
 
@@ -134,18 +134,18 @@ func (s *Server) cost(cmd *store.Command) int {
 	return cmd.Cost() + steps
 }
 
-func (c *pendingWrite) release() {
-	c.share.Release(quota.Proposals, 1)
-	c.share.Release(quota.ProposalBytes, c.bytes)
-	c.share.Release(quota.ProposalSteps, c.countedSteps())
-	if c.hasSteps {
-		c.share.ReleaseSteps(c.steps)
+func (pw *pendingWrite) release() {
+	pw.share.Release(quota.Proposals, 1)
+	pw.share.Release(quota.ProposalBytes, pw.bytes)
+	pw.share.Release(quota.ProposalSteps, pw.countedSteps())
+	if pw.hasSteps {
+		pw.share.ReleaseSteps(pw.steps)
 	}
 }
 
-func (c *pendingWrite) deliver(a wire.Response) {
-	c.release()
-	c.to.deliver(a)
+func (pw *pendingWrite) deliver(a wire.Response) {
+	pw.release()
+	pw.sink.deliver(a)
 }
 
 // needsState reports whether cmd must be passed to prepareWrite before it is proposed.
@@ -172,37 +172,37 @@ func (s *Server) prepareWrite(cmd *store.Command) *doozerpb.Error {
 // rules. If they allow it, recheck proposes it again. err is the result of the
 // ReadIndex call that ensures that this node has the newest rules, or nil if no
 // call was needed.
-func (c *pendingWrite) recheck(err error) {
-	a := wire.Response{Tag: c.tag, Verb: c.verb, Start: c.start, Size: c.size}
+func (pw *pendingWrite) recheck(err error) {
+	a := wire.Response{Tag: pw.tag, Verb: pw.verb, Start: pw.start, Size: pw.size}
 	if err != nil {
-		a.Err = wire.ConsensusError(err, c.s.age())
-		c.deliver(a)
+		a.Err = wire.ConsensusError(err, pw.s.ageWithoutQuorum())
+		pw.deliver(a)
 		return
 	}
-	cmd, bad := store.DecodeCommand(c.Data)
+	cmd, bad := store.DecodeCommand(pw.Data)
 	if bad != nil {
 		panic(fmt.Sprintf("server: a command that was made here does not decode: %v", bad))
 	}
-	permit := c.s.machine.Permit(*c.who)
-	permit.Sign(&cmd)
-	if denied := permit.Check(&cmd); denied != nil {
+	permit := pw.s.machine.Permit(*pw.who)
+	permit.Stamp(&cmd)
+	if denied := permit.CheckCommand(&cmd); denied != nil {
 		a.Err = wire.ErrorOf(denied)
-		c.deliver(a)
+		pw.deliver(a)
 		return
 	}
-	done := c.done
-	a.Err = c.s.prepareWrite(&cmd)
+	done := pw.done
+	a.Err = pw.s.prepareWrite(&cmd)
 	if a.Err.GetCode() == doozerpb.Code_TOO_LARGE && cmd.Client != 0 {
-		done = c.refuseInLog(&cmd, a)
+		done = pw.refuseInLog(&cmd, a)
 	} else if a.Err != nil {
-		c.deliver(a)
+		pw.deliver(a)
 		return
 	}
-	if !c.stage.CompareAndSwap(checking, proposed) {
-		c.deliver(a) // nobody receives it
+	if !pw.stage.CompareAndSwap(stageChecking, stageProposed) {
+		pw.deliver(a) // nobody receives it
 		return
 	}
-	c.s.consensus.Propose(&consensus.Proposal{Data: cmd.Append(nil), Deadline: c.Deadline, Done: done})
+	pw.s.consensus.Propose(&consensus.Proposal{Data: cmd.Append(nil), Deadline: pw.Deadline, Done: done})
 }
 
 // refuseInLog replaces cmd with a write that has the same id and always fails. It returns the
@@ -210,50 +210,50 @@ func (c *pendingWrite) recheck(err error) {
 //
 // The state has made cmd too expensive, but an earlier attempt may have been cheap enough. Only
 // the log can say that it was not applied, and ensure that it never will be.
-func (c *pendingWrite) refuseInLog(cmd *store.Command, refusal wire.Response) func(any, error) {
+func (pw *pendingWrite) refuseInLog(cmd *store.Command, refusal wire.Response) func(any, error) {
 	cmd.Conds = []store.Condition{{Path: "/", Kind: store.Unchanged}} // the root is no file
 	cmd.Ops = nil
 	return func(result any, err error) {
 		if res, ok := result.(*store.Result); ok && res.Err != nil && res.Err.Code == store.RevMismatch {
-			c.deliver(refusal)
+			pw.deliver(refusal)
 			return
 		}
-		c.done(result, err)
+		pw.done(result, err)
 	}
 }
 
-// permitted reports whether cmd can be proposed now. If not, this node may lack the
+// checkOrDefer reports whether cmd can be proposed now. If not, this node may lack the
 // newest access rules or revs. So permitted starts a ReadIndex call, after which
 // recheck checks the command again. A heavy write may first have to wait for others.
-func (c *pendingWrite) permitted(permit access.Permit, cmd *store.Command) bool {
-	if c.mustWait() {
-		c.s.wg.Go(func() {
-			if e := c.awaitSteps(c.s.serving); e != nil {
-				c.deliver(wire.Response{Tag: c.tag, Verb: c.verb, Start: c.start, Size: c.size, Err: e})
+func (pw *pendingWrite) checkOrDefer(permit access.Permit, cmd *store.Command) bool {
+	if pw.mustWait() {
+		pw.s.wg.Go(func() {
+			if e := pw.awaitSteps(pw.s.serving); e != nil {
+				pw.deliver(wire.Response{Tag: pw.tag, Verb: pw.verb, Start: pw.start, Size: pw.size, Err: e})
 				return
 			}
-			c.s.fresh.ReadIndex(c.Deadline, c.recheck)
+			pw.s.fresh.ReadIndex(pw.Deadline, pw.recheck)
 		})
 		return false
 	}
-	needsLatest := c.s.needsState(cmd) || cmd.Ahead(c.s.machine.Rev()) || permit.NeedsLatest(cmd)
-	if !needsLatest && permit.Check(cmd) == nil {
+	needsLatest := pw.s.needsState(cmd) || cmd.Ahead(pw.s.machine.Rev()) || permit.NeedsLatest(cmd)
+	if !needsLatest && permit.CheckCommand(cmd) == nil {
 		return true
 	}
-	c.s.fresh.ReadIndex(c.Deadline, c.recheck)
+	pw.s.fresh.ReadIndex(pw.Deadline, pw.recheck)
 	return false
 }
 
 // response converts the result of consensus to a response. result comes from this
 // node's state machine. It is the same on all nodes, because a node that differs is
 // quarantined.
-func (c *pendingWrite) response(result any, err error) wire.Response {
-	a := wire.Response{Tag: c.tag, Verb: c.verb, Start: c.start, Size: c.size}
+func (pw *pendingWrite) response(result any, err error) wire.Response {
+	a := wire.Response{Tag: pw.tag, Verb: pw.verb, Start: pw.start, Size: pw.size}
 	if err != nil {
-		a.Err = wire.ConsensusError(err, c.s.age())
+		a.Err = wire.ConsensusError(err, pw.s.ageWithoutQuorum())
 		return a
 	}
-	if reason := c.s.machine.Quarantined(); reason != "" {
+	if reason := pw.s.machine.Quarantined(); reason != "" {
 		// This node's result may differ from the other nodes'.
 		a.Err = wire.Errorf(doozerpb.Code_UNKNOWN_OUTCOME, "the node is quarantined: %s", reason)
 		return a
@@ -264,9 +264,9 @@ func (c *pendingWrite) response(result any, err error) wire.Response {
 		a.Err = wire.Errorf(doozerpb.Code_INTERNAL, "the state machine returned a %T", result)
 	case res.Err != nil:
 		a.Err = wire.ErrorOf(res.Err)
-	case c.verb == wire.VerbRegister:
-		a.Msg = c.s.registerResponse(res.Client)
-	case c.verb != wire.VerbNop:
+	case pw.verb == wire.VerbRegister:
+		a.Msg = pw.s.registerResponse(res.Client)
+	case pw.verb != wire.VerbNop:
 		a.Rev = res.Rev
 	}
 	return a
@@ -284,7 +284,7 @@ func (s *Server) registerResponse(client uint64) *doozerpb.RegisterResponse {
 }
 
 // buildCommand converts r, a write, to cmd, and reuses cmd's slices. It returns an
-// error if r is invalid regardless of the caller. pendingWrite.permitted checks the
+// error if r is invalid regardless of the caller. pendingWrite.checkOrDefer checks the
 // caller's rights, and Apply checks what depends on the tree. The author always
 // comes from the connection, never from the request.
 func (s *Server) buildCommand(cmd *store.Command, r *wire.Request, permit access.Permit) *doozerpb.Error {
@@ -315,7 +315,7 @@ func (s *Server) buildCommand(cmd *store.Command, r *wire.Request, permit access
 			return wire.ErrorOf(&store.Error{Code: store.BadRequest, Path: cmd.Ops[i].Path, Index: i, Op: true, Msg: err.Error()})
 		}
 	}
-	permit.Sign(cmd)
+	permit.Stamp(cmd)
 	cmd.UseReserve = mayUseReserve(cmd)
 	return wire.ErrorOf(cmd.Validate(store.Options{MaxValue: s.limits.MaxValue, MaxCommand: s.limits.MaxCommand}))
 }
@@ -333,7 +333,7 @@ func maxDelay(r *wire.Request, timeout time.Duration) time.Duration {
 // responseChan is the sink of a unary RPC.
 type responseChan chan wire.Response
 
-func (o responseChan) deliver(a wire.Response) { o <- a } // has capacity for its only response
+func (ch responseChan) deliver(a wire.Response) { ch <- a } // has capacity for its only response
 
 // write performs a unary write. The proposal's deadline is slightly before the
 // call's, because at the deadline consensus may know that the write will never be
@@ -341,29 +341,29 @@ func (o responseChan) deliver(a wire.Response) { o <- a } // has capacity for it
 // is unknown.
 func (s *Server) write(ctx context.Context, r *wire.Request) (wire.Response, *doozerpb.Error) {
 	var cmd store.Command
-	who := s.gate.Caller(ctx)
+	who := s.admission.Caller(ctx)
 	permit := s.machine.Permit(who)
 	if e := s.buildCommand(&cmd, r, permit); e != nil {
 		return wire.Response{}, e
 	}
 	to := make(responseChan, 1)
-	c := &pendingWrite{s: s, who: &who, to: to, verb: r.Verb}
+	c := &pendingWrite{s: s, who: &who, sink: to, verb: r.Verb}
 	left := s.limits.TimeLeft(ctx)
 	left -= min(50*time.Millisecond, left/10)
 	if e := c.reserve(permit, &cmd); e != nil {
 		return wire.Response{}, e
 	}
 	c.Proposal = consensus.Proposal{Data: cmd.Append(nil), Deadline: s.now().Add(left), Done: c.done, MaxDelay: maxDelay(r, left)}
-	if c.permitted(permit, &cmd) {
-		c.stage.Store(proposed)
+	if c.checkOrDefer(permit, &cmd) {
+		c.stage.Store(stageProposed)
 		s.consensus.Propose(&c.Proposal)
 	}
 	select {
 	case a := <-to:
 		return a, a.Err
 	case <-ctx.Done():
-		if c.stage.CompareAndSwap(checking, withdrawn) {
-			return wire.Response{}, wire.ConsensusError(consensus.ErrDeadline, s.age())
+		if c.stage.CompareAndSwap(stageChecking, stageWithdrawn) {
+			return wire.Response{}, wire.ConsensusError(consensus.ErrDeadline, s.ageWithoutQuorum())
 		}
 		return wire.Response{}, wire.Errorf(doozerpb.Code_UNKNOWN_OUTCOME, "the call was canceled before the write completed")
 	}

@@ -47,7 +47,7 @@ func TestShares(t *testing.T) {
 			one, two, other := openDoAs(t, n, "web"), openDoAs(t, n, "web"), openDoAs(t, n, "api")
 			c.fill(n)
 			one.send(c.req(1), c.req(2))
-			web := n.shares.Of(n.machine.Rules().Permit(access.NewCaller("", access.Shown{}, "web")))
+			web := n.shares.Of(n.machine.Rules().Permit(access.NewCaller("", access.ProvenCredentials{}, "web")))
 			poll.Until(t, "two requests to be pending", func() bool { return web.Used(quota.RevWaits)+web.Used(quota.Proposals) == 2 })
 			if e := two.do(c.req(3))[0].GetError(); e.GetCode() != doozerpb.Code_OVERLOADED || e.RetryMs == 0 {
 				t.Errorf("the third request: %v", e)

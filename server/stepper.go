@@ -22,62 +22,62 @@ type Stepper struct{ s *Server }
 // Consensus. Several Steppers can share the Metrics.
 func NewStepper(cfg Config, now func() time.Time) *Stepper { return &Stepper{newServer(cfg, now)} }
 
-// Held returns the number of bytes in the queues of all watches.
-func (t *Stepper) Held() (watchBytes int64) { return t.s.hub.Queued() }
+// QueuedWatchBytes returns the number of bytes in the queues of all watches.
+func (st *Stepper) QueuedWatchBytes() (watchBytes int64) { return st.s.hub.Queued() }
 
 // DoStepper is a Do stream.
 type DoStepper struct {
 	d  *doStream
-	in intake
+	in doReceiver
 }
 
 // Do opens a stream for who. DoStepper.Send calls send with every encoded
 // DoResponse. send may keep the message.
-func (t *Stepper) Do(who access.Caller, send func(message []byte)) *DoStepper {
-	d := t.s.newDoStream(manualStream{send: send}, who)
-	return &DoStepper{d: d, in: intake{d: d}}
+func (st *Stepper) Do(who access.Caller, send func(message []byte)) *DoStepper {
+	d := st.s.newDoStream(manualStream{send: send}, who)
+	return &DoStepper{d: d, in: doReceiver{d: d}}
 }
 
 // errNoRoom is returned where a Server would wait until responses have been sent.
 var errNoRoom = errors.New("server: too many requests are in flight on a DoStepper")
 
 // Receive processes an encoded DoRequest. After an error, the stream can't be used.
-func (t *DoStepper) Receive(message []byte) error {
-	if t.d.requests >= t.d.s.limits.StreamRequests {
+func (ds *DoStepper) Receive(message []byte) error {
+	if ds.d.requests >= ds.d.s.limits.StreamRequests {
 		return errNoRoom
 	}
-	return t.in.process(message)
+	return ds.in.process(message)
 }
 
 // Waiting reports whether Send has work.
-func (t *DoStepper) Waiting() bool { return len(t.d.wake) > 0 }
+func (ds *DoStepper) Waiting() bool { return len(ds.d.wake) > 0 }
 
 // Send sends all responses that are ready.
-func (t *DoStepper) Send() error {
+func (ds *DoStepper) Send() error {
 	select {
-	case <-t.d.wake:
+	case <-ds.d.wake:
 	default:
 	}
-	responses, groups := t.d.popWork(nil)
-	return t.d.write(responses, groups)
+	responses, groups := ds.d.popWork(nil)
+	return ds.d.write(responses, groups)
 }
 
 // Close closes the stream and drops pending responses.
-func (t *DoStepper) Close() { t.d.close() }
+func (ds *DoStepper) Close() { ds.d.close() }
 
 // Watch starts a Watch call. It calls send with every encoded WatchResponse, and
 // send may keep the message.
-func (t *Stepper) Watch(req *doozerpb.WatchRequest, send func(message []byte)) (*watch.Stepper, *doozerpb.Error) {
-	if e := t.s.unavailable(); e != nil {
+func (st *Stepper) Watch(req *doozerpb.WatchRequest, send func(message []byte)) (*watch.Stepper, *doozerpb.Error) {
+	if e := st.s.unavailable(); e != nil {
 		return nil, e
 	}
-	return t.s.hub.StepSingle(manualStream{send: send}, req)
+	return st.s.hub.NewSingleStepper(manualStream{send: send}, req)
 }
 
 // Watches starts a Watches call. It calls send with every encoded WatchesResponse,
 // and send may keep the message.
-func (t *Stepper) Watches(send func(message []byte)) *watch.Stepper {
-	return t.s.hub.Step(manualStream{send: send})
+func (st *Stepper) Watches(send func(message []byte)) *watch.Stepper {
+	return st.s.hub.NewStepper(manualStream{send: send})
 }
 
 // manualStream is the stream of a DoStepper or watch.Stepper.
@@ -90,9 +90,9 @@ type manualStream struct {
 func (manualStream) Context() context.Context { return context.Background() }
 
 // SendMsg implements grpc.ServerStream.
-func (b manualStream) SendMsg(m any) error {
-	parts := m.(*wire.Encoded).Parts
-	b.send(parts.Materialize())
+func (ms manualStream) SendMsg(m any) error {
+	parts := m.(*wire.EncodedMessage).Parts
+	ms.send(parts.Materialize())
 	parts.Free()
 	return nil
 }

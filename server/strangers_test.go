@@ -26,9 +26,9 @@ import (
 // checks. A token makes a connection known.
 func TestUnknownCallers(t *testing.T) {
 	const maxUnknownBytes = 64 << 10 // as in package gate
-	shown := access.Shown{}
+	shown := access.ProvenCredentials{}
 	n := startOn(t, quota.Limits{}, bufconn.Listen(1<<20), func(c *Config) {
-		c.Credentials.Identify = func(credentials.AuthInfo) access.Shown { return shown }
+		c.Credentials.Identify = func(credentials.AuthInfo) access.ProvenCredentials { return shown }
 	})
 	ctx := testContext(t)
 	n.rule(t, "web", "write /app/**")
@@ -44,7 +44,7 @@ func TestUnknownCallers(t *testing.T) {
 			t.Fatalf("a health check: %v", err)
 		}
 	}
-	shown = access.Shown{Key: "sha256:unknown"}
+	shown = access.ProvenCredentials{Key: "sha256:unknown"}
 	unknown := doozerpb.NewDoozerClient(n.dial())
 	_, err = unknown.Set(ctx, &doozerpb.SetRequest{Path: "/app/a"})
 	wantCode(t, err, doozerpb.Code_DENIED)
@@ -83,7 +83,7 @@ func TestUnfinishedRequests(t *testing.T) {
 func TestGzip(t *testing.T) {
 	lis := bufconn.Listen(1 << 20)
 	n := startOn(t, quota.Limits{MaxMessage: 1 << 20}, lis, func(c *Config) {
-		c.Credentials.Identify = func(credentials.AuthInfo) access.Shown { return access.Shown{} }
+		c.Credentials.Identify = func(credentials.AuthInfo) access.ProvenCredentials { return access.ProvenCredentials{} }
 	})
 	ctx := testContext(t)
 	n.rule(t, "web", "write /**")

@@ -17,7 +17,7 @@ import (
 // slowAs is like as, with a small, fixed window. So the node keeps most of a large
 // response that the client does not read.
 func (n *node) slowAs(name string) *grpc.ClientConn {
-	return n.dial(grpc.WithPerRPCCredentials(secret(name)), grpc.WithStaticStreamWindowSize(64<<10))
+	return n.dial(grpc.WithPerRPCCredentials(bearerToken(name)), grpc.WithStaticStreamWindowSize(64<<10))
 }
 
 // sendOnly starts a call and never reads its responses.
@@ -63,11 +63,11 @@ func TestUnreadResponses(t *testing.T) {
 			return func() {}
 		}
 	}
-	local := func(run func(ctx context.Context, l Local, stall func() error) error) begin {
+	local := func(run func(ctx context.Context, l InProcessAPI, stall func() error) error) begin {
 		return func(ctx context.Context, _ *testing.T, n *node) func() {
 			ctx = WithCaller(ctx, &net.TCPAddr{}, nil, "Bearer web")
 			done := make(chan error)
-			go func() { done <- run(ctx, n.Local(), func() error { <-ctx.Done(); return ctx.Err() }) }()
+			go func() { done <- run(ctx, n.InProcessAPI(), func() error { <-ctx.Done(); return ctx.Err() }) }()
 			return func() { <-done }
 		}
 	}
@@ -83,10 +83,10 @@ func TestUnreadResponses(t *testing.T) {
 			sendOnly(t.Context(), t, conn, doozerpb.Doozer_Get_FullMethodName, get)
 			return func() { conn.Close() }
 		},
-		"List on another port": local(func(ctx context.Context, l Local, stall func() error) error {
+		"List on another port": local(func(ctx context.Context, l InProcessAPI, stall func() error) error {
 			return l.List(ctx, list, func(*doozerpb.ListResponse) error { return stall() })
 		}),
-		"Watch on another port": local(func(ctx context.Context, l Local, stall func() error) error {
+		"Watch on another port": local(func(ctx context.Context, l InProcessAPI, stall func() error) error {
 			return l.Watch(ctx, snapshot, func(m *doozerpb.WatchResponse) error {
 				if len(m.Events) == 0 {
 					return nil
@@ -100,11 +100,11 @@ func TestUnreadResponses(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			end := begin(ctx, t, n)
-			probe := n.gate.NewReservation(WithCaller(t.Context(), &net.TCPAddr{}, nil, "Bearer web"))
+			probe := n.admission.NewReservation(WithCaller(t.Context(), &net.TCPAddr{}, nil, "Bearer web"))
 			waited := make(chan error, 1)
 			poll.Until(t, "a further response to wait", func() bool {
 				go func() { waited <- read("web", testTimeout) }()
-				poll.Until(t, "the response to arrive or wait", func() bool { return len(waited) > 0 || probe.Blocks() })
+				poll.Until(t, "the response to arrive or wait", func() bool { return len(waited) > 0 || probe.BlocksOthers() })
 				select {
 				case <-waited:
 					return false

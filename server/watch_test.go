@@ -197,19 +197,19 @@ func (r *recording) sameTree(rev int64) {
 	}
 }
 
-// direct is a watch without a network. Each message blocks until the test receives
+// directWatch is a watch without a network. Each message blocks until the test receives
 // it, so the test controls how slow the watch is.
-type direct struct {
+type directWatch struct {
 	msgs chan *doozerpb.WatchResponse
 	end  chan *doozerpb.Error // the result of the watch
 }
 
-func runDirect(t testing.TB, n *node, req *doozerpb.WatchRequest) *direct {
-	d := &direct{msgs: make(chan *doozerpb.WatchResponse), end: make(chan *doozerpb.Error, 1)}
+func runDirect(t testing.TB, n *node, req *doozerpb.WatchRequest) *directWatch {
+	d := &directWatch{msgs: make(chan *doozerpb.WatchResponse), end: make(chan *doozerpb.Error, 1)}
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	var done sync.WaitGroup
 	done.Go(func() {
-		_, e := codeOf(n.Watch(req, &localStream[doozerpb.WatchResponse]{ctx: ctx, send: func(m *doozerpb.WatchResponse) error {
+		_, e := codeOf(n.Watch(req, &inProcessStream[doozerpb.WatchResponse]{ctx: ctx, send: func(m *doozerpb.WatchResponse) error {
 			select {
 			case d.msgs <- m:
 				return nil
@@ -227,7 +227,7 @@ func runDirect(t testing.TB, n *node, req *doozerpb.WatchRequest) *direct {
 	return d
 }
 
-func (d *direct) next() *doozerpb.WatchResponse { return <-d.msgs }
+func (d *directWatch) next() *doozerpb.WatchResponse { return <-d.msgs }
 
 // randomWrites applies count random commands to a small tree: sets, deletes and
 // transactions. It returns the last rev.
@@ -440,7 +440,7 @@ func TestWatchStalled(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := start(t, limits)
-			var all []*direct
+			var all []*directWatch
 			for range 10 {
 				d := runDirect(t, n, &doozerpb.WatchRequest{Glob: "/**"})
 				d.next()

@@ -222,7 +222,7 @@ func TestDamage(t *testing.T) {
 	// or at its end.
 	restored := func(b []byte) (revs string, to int64, told bool) {
 		d := put(b)
-		to, _ = d.end(10)
+		to, _ = d.reachableEnd(10)
 		p, err := d.Plan(Target{})
 		if err != nil {
 			if !strings.Contains(err.Error(), fmt.Sprintf(": restore with --to %d", to)) {
@@ -242,7 +242,7 @@ func TestDamage(t *testing.T) {
 			t.Errorf("cut at %d: up to %d, %s, refused: %v", n, to, got, refused)
 		}
 		d := put(whole[:n])
-		withinBlock := n > strings.IndexByte(string(whole), '\n')+1 && (len(d.changes) == 0 || d.changes[0].size < int64(n))
+		withinBlock := n > strings.IndexByte(string(whole), '\n')+1 && (len(d.changeFiles) == 0 || d.changeFiles[0].size < int64(n))
 		if len(d.Damaged()) > 0 || (len(d.Warnings()) > 0) != withinBlock {
 			t.Errorf("cut at %d: damage %q, warnings %q", n, d.Damaged(), d.Warnings())
 		}
@@ -390,7 +390,7 @@ func TestReopen(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if end, _ := d.end(10); end != wantEnd {
+		if end, _ := d.reachableEnd(10); end != wantEnd {
 			t.Errorf("%s, the archive ends at rev %d, want %d", when, end, wantEnd)
 		}
 	}

@@ -42,8 +42,8 @@ type Archiver struct {
 
 	logMu sync.Mutex // held during a call of Log
 
-	// known has the change files of the last call of open, or is nil.
-	known atomic.Pointer[[]changes]
+	// knownFiles has the change files of the last call of open, or is nil.
+	knownFiles atomic.Pointer[[]changeFile]
 
 	// The fields of Health.
 	confirmed  atomic.Pointer[time.Time]
@@ -51,8 +51,8 @@ type Archiver struct {
 
 	// newest is the path of the newest backup. made is its creation time by the
 	// monotonic clock. Only the goroutine of backups uses them.
-	newest string
-	made   time.Time
+	newest       string
+	newestMadeAt time.Time
 	// verified is the path of the last backup that this goroutine has tried to load.
 	verified string
 
@@ -80,7 +80,7 @@ func (a *Archiver) Run(ctx context.Context) error {
 	}
 	for failures := 1; ; failures++ {
 		begun := time.Now()
-		err := a.session(ctx)
+		err := a.runAttempt(ctx)
 		if time.Since(begun) > maxRetryAfter {
 			failures = 1
 		}
@@ -119,19 +119,19 @@ func (a *Archiver) log(line string) {
 // open opens the archive. It reads only the change files that are new or have changed since the
 // last call, because a month of them takes many seconds.
 func (a *Archiver) open() (*Dir, error) {
-	var known []changes
-	if last := a.known.Load(); last != nil {
+	var known []changeFile
+	if last := a.knownFiles.Load(); last != nil {
 		known = *last
 	}
 	d, err := reopen(a.Dir, known)
 	if err == nil {
-		a.known.Store(&d.changes)
+		a.knownFiles.Store(&d.changeFiles)
 	}
 	return d, err
 }
 
-// session archives until the first error.
-func (a *Archiver) session(ctx context.Context) error {
+// runAttempt archives until the first error.
+func (a *Archiver) runAttempt(ctx context.Context) error {
 	d, err := a.open()
 	if err != nil {
 		return err
@@ -140,7 +140,7 @@ func (a *Archiver) session(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r := &recorder{a: a, steps: make(chan client.Step), breaks: make(chan struct{}), begun: make(chan int64, 1), confirmed: make(chan mark)}
+	r := &recorder{a: a, steps: make(chan client.Step), interruptions: make(chan struct{}), begun: make(chan int64, 1), confirmed: make(chan mark)}
 	unproven := false // nothing shows that the new changes fit the archive's backups
 	if from != 0 {
 		last, shared, err := a.checkHistory(ctx, d, from-1)
@@ -160,7 +160,7 @@ func (a *Archiver) session(ctx context.Context) error {
 	g.Go(func() error {
 		select {
 		case first := <-r.begun:
-			return a.backups(ctx, first, unproven)
+			return a.makeBackups(ctx, first, unproven)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -170,24 +170,24 @@ func (a *Archiver) session(ctx context.Context) error {
 
 // recorder writes the store's changes to files.
 type recorder struct {
-	a         *Archiver
-	steps     chan client.Step
-	breaks    chan struct{} // interruptions of the watch, in order with steps
-	begun     chan int64    // receives the first rev that is recorded
-	confirmed chan mark     // revs that confirm has read
+	a             *Archiver
+	steps         chan client.Step
+	interruptions chan struct{} // interruptions of the watch, in order with steps
+	begun         chan int64    // receives the first rev that is recorded
+	confirmed     chan mark     // revs that confirm has read
 
 	// Only the goroutine of record uses the following fields.
-	file    *writer
-	ended   string           // the path of the previous file or of a backup with its changes, or ""
-	expired <-chan time.Time // signals that file is old enough to end; nil without a file
-	from    int64            // first rev of the next file
-	rev     int64            // all changes up to this rev were received
-	epoch   uint64           // of the watch; the client may already know a later one
-	last    fingerprint      // the last change before from
-	heard   time.Time        // when the last step arrived; zero after an interruption
-	pending []*doozerpb.Event
-	bytes   int
-	latest  mark // received from confirm, and not written yet
+	file         *writer
+	previousPath string           // the path of the previous file or of a backup with its changes, or ""
+	expired      <-chan time.Time // signals that file is old enough to end; nil without a file
+	from         int64            // first rev of the next file
+	rev          int64            // all changes up to this rev were received
+	epoch        uint64           // of the watch; the client may already know a later one
+	last         fingerprint      // the last change before from
+	lastStepAt   time.Time        // when the last step arrived; zero after an interruption
+	pending      []*doozerpb.Event
+	bytes        int
+	latest       mark // received from confirm, and not written yet
 }
 
 // watch sends steps to record. It sends progress marks as steps without events.
@@ -202,7 +202,7 @@ func (r *recorder) watch(ctx context.Context, from int64) error {
 	}
 	interrupted := func() {
 		select {
-		case r.breaks <- struct{}{}:
+		case r.interruptions <- struct{}{}:
 		case <-ctx.Done():
 		}
 	}
@@ -226,23 +226,23 @@ func (r *recorder) watch(ctx context.Context, from int64) error {
 
 // record writes the steps that watch sends.
 func (r *recorder) record(ctx context.Context) (err error) {
-	defer func() { err = errors.Join(err, r.end()) }()
+	defer func() { err = errors.Join(err, r.closeFile()) }()
 	var due <-chan time.Time // nil if no changes are pending
 	for {
 		select {
 		case s := <-r.steps:
-			if err := r.admit(ctx, s.Rev); err != nil {
+			if err := r.checkStep(ctx, s.Rev); err != nil {
 				return errors.Join(err, r.flush())
 			}
 			r.add(s)
-		case <-r.breaks: // the next step may belong to another history
-			r.heard = time.Time{}
+		case <-r.interruptions: // the next step may belong to another history
+			r.lastStepAt = time.Time{}
 			err = r.flush()
 		case r.latest = <-r.confirmed:
 		case <-due:
 			err = r.flush()
 		case <-r.expired:
-			err = r.end()
+			err = r.closeFile()
 		case <-ctx.Done():
 			return errors.Join(ctx.Err(), r.flush())
 		}
@@ -263,8 +263,8 @@ func (r *recorder) record(ctx context.Context) (err error) {
 	}
 }
 
-// admit is called with the rev of each step, before the step is added.
-func (r *recorder) admit(ctx context.Context, rev int64) error {
+// checkStep is called with the rev of each step, before the step is added.
+func (r *recorder) checkStep(ctx context.Context, rev int64) error {
 	switch {
 	case r.from == 0: // the first step is the progress mark at the start of the watch
 		last, err := r.a.lastChange(ctx, rev)
@@ -273,12 +273,12 @@ func (r *recorder) admit(ctx context.Context, rev int64) error {
 		}
 		// If the newest changes are hidden from the archiver, a backup ends before them.
 		r.begin(cmp.Or(last.Rev, rev)+1, last)
-	case time.Since(r.heard) > maxSilence:
+	case time.Since(r.lastStepAt) > maxSilence:
 		if err := r.a.recheck(ctx, r.rev); err != nil {
 			return err
 		}
 	}
-	r.heard = time.Now()
+	r.lastStepAt = time.Now()
 	return nil
 }
 
@@ -287,7 +287,7 @@ func (r *recorder) begin(from int64, last fingerprint) {
 	r.from, r.rev = from, from-1
 	r.last = last
 	r.epoch = r.a.DB.Epoch()
-	r.heard = time.Now()
+	r.lastStepAt = time.Now()
 	r.begun <- from
 }
 
@@ -313,11 +313,11 @@ func (r *recorder) flush() error {
 		return nil
 	}
 	if r.file == nil {
-		if err := r.checkEnded(); err != nil {
+		if err := r.checkPrevious(); err != nil {
 			return err
 		}
 		db := r.a.DB
-		f, err := newWriter(r.a.name()+changesSuffix, Header{
+		f, err := newWriter(r.a.newPath()+changesSuffix, Header{
 			Cluster: hex.EncodeToString(db.ClusterID()), Epoch: r.epoch, From: r.from, Begun: time.Now().UTC(), after: r.last,
 		})
 		if err != nil {
@@ -335,20 +335,20 @@ func (r *recorder) flush() error {
 	r.bytes = 0
 	r.from = r.rev + 1
 	if r.file.size >= maxFile {
-		return r.end()
+		return r.closeFile()
 	}
 	return nil
 }
 
-// end closes the current file. The next change goes to a new one.
-func (r *recorder) end() error {
+// closeFile closes the current file. The next change goes to a new one.
+func (r *recorder) closeFile() error {
 	f := r.file
 	r.file = nil
 	r.expired = nil
 	if f == nil {
 		return nil
 	}
-	r.ended = f.f.Name()
+	r.previousPath = f.f.Name()
 	return f.close()
 }
 
@@ -357,16 +357,16 @@ func (r *recorder) checkFiles() error {
 	if r.file != nil {
 		return r.file.checkExists()
 	}
-	return r.checkEnded()
+	return r.checkPrevious()
 }
 
-// checkEnded returns an error if the previous file is gone, and no backup has its changes.
+// checkPrevious returns an error if the previous file is gone, and no backup has its changes.
 // The next file would then continue nothing.
-func (r *recorder) checkEnded() error {
-	if r.ended == "" {
+func (r *recorder) checkPrevious() error {
+	if r.previousPath == "" {
 		return nil
 	}
-	if _, err := os.Stat(r.ended); err == nil {
+	if _, err := os.Stat(r.previousPath); err == nil {
 		return nil
 	}
 	d, err := r.a.open()
@@ -375,23 +375,23 @@ func (r *recorder) checkEnded() error {
 	}
 	b, ok := d.newest()
 	if !ok || b.Rev < r.from-1 {
-		return fmt.Errorf("%s was deleted while the archiver was running", r.ended)
+		return fmt.Errorf("%s was deleted while the archiver was running", r.previousPath)
 	}
-	r.ended = b.Path
+	r.previousPath = b.Path
 	return nil
 }
 
-// name returns a unique path for a new file, without its suffix. The order of names
+// newPath returns a unique path for a new file, without its suffix. The order of names
 // is the order of creation.
-func (a *Archiver) name() string {
+func (a *Archiver) newPath() string {
 	var b [4]byte
 	_, _ = rand.Read(b[:]) // never fails
 	return filepath.Join(a.Dir, time.Now().UTC().Format("20060102T150405Z")+"-"+hex.EncodeToString(b[:]))
 }
 
-// backups makes regular backups. It also makes one immediately if due is set, or if the
+// makeBackups makes regular backups. It also makes one immediately if due is set, or if the
 // archive would otherwise have a gap before first, the first rev whose changes are recorded.
-func (a *Archiver) backups(ctx context.Context, first int64, due bool) error {
+func (a *Archiver) makeBackups(ctx context.Context, first int64, due bool) error {
 	for failures := 0; ; {
 		d, err := a.open()
 		if err != nil {
@@ -399,7 +399,7 @@ func (a *Archiver) backups(ctx context.Context, first int64, due bool) error {
 		}
 		wait := time.Duration(0)
 		if b, ok := d.newest(); ok && !due {
-			if to, _ := d.end(b.Rev); to+1 >= first {
+			if to, _ := d.reachableEnd(b.Rev); to+1 >= first {
 				wait = a.untilBackup(b.Path)
 			}
 		}
@@ -424,7 +424,7 @@ func (a *Archiver) backups(ctx context.Context, first int64, due bool) error {
 			}
 			continue
 		}
-		a.made = time.Now()
+		a.newestMadeAt = time.Now()
 		failures = 0
 		due = false
 	}
@@ -443,14 +443,14 @@ func (a *Archiver) untilBackup(path string) time.Duration {
 			age = max(0, time.Since(info.ModTime()))
 		}
 		a.newest = path
-		a.made = time.Now().Add(-age)
+		a.newestMadeAt = time.Now().Add(-age)
 	}
-	return a.Every - time.Since(a.made)
+	return a.Every - time.Since(a.newestMadeAt)
 }
 
 // backup makes a backup, verifies it, and deletes files that are no longer needed.
 func (a *Archiver) backup(ctx context.Context) error {
-	path := a.name() + backupSuffix
+	path := a.newPath() + backupSuffix
 	_, err := backup.Save(ctx, path, backup.Options{}, func(w io.Writer) error {
 		return a.DB.Backup(ctx, w)
 	})

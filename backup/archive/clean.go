@@ -73,7 +73,7 @@ func (d *Dir) unneeded(ctx context.Context, every, keep time.Duration) (paths []
 	for _, b := range d.Backups[:first] {
 		paths = append(paths, b.Path)
 	}
-	for _, c := range d.changes {
+	for _, c := range d.changeFiles {
 		if c.to <= d.Backups[first].Rev {
 			paths = append(paths, c.path)
 		}

@@ -153,7 +153,7 @@ func save(t *testing.T, path string) { saveRecords(t, path, store.New().Records)
 func saveRecords(t *testing.T, path string, records func(put func(k, v []byte) error) error) {
 	t.Helper()
 	var state bytes.Buffer
-	size, err := checkpoint.Write(&state, checkpoint.Meta{Index: 1}, records)
+	size, err := checkpoint.WriteStream(&state, checkpoint.Meta{Index: 1}, records)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -29,22 +29,22 @@ type Backup struct {
 	backup.Header
 }
 
-// changes is a change file.
-type changes struct {
+// changeFile is a change file.
+type changeFile struct {
 	path string
 	info fs.FileInfo // of the file before it was read
 	Header
-	start  int64       // offset of the first block
-	size   int64       // offset after the last complete block
-	to     int64       // the file has all changes from From to this rev
-	last   int64       // time of the last change
-	newest fingerprint // the last change; zero if its block is damaged
-	damage error       // damage of the block at offset size, or nil
-	cut    bool        // the file ends within the block at offset size, which is intact so far
+	start       int64       // offset of the first block
+	size        int64       // offset after the last complete block
+	to          int64       // the file has all changes from From to this rev
+	last        int64       // time of the last change
+	newest      fingerprint // the last change; zero if its block is damaged
+	damage      error       // damage of the block at offset size, or nil
+	isTruncated bool        // the file ends within the block at offset size, which is intact so far
 }
 
 // isCurrent reports whether c describes its whole file, and that has not changed since.
-func (c *changes) isCurrent() bool {
+func (c *changeFile) isCurrent() bool {
 	now, err := os.Stat(c.path)
 	return err == nil && now.Size() == c.size && now.ModTime().Equal(c.info.ModTime())
 }
@@ -52,22 +52,22 @@ func (c *changes) isCurrent() bool {
 // Dir is the state of an archive when it was opened. Archivers may continue to
 // write to it.
 type Dir struct {
-	Backups  []Backup // in order of rev
-	changes  []changes
-	marks    []mark
-	badMarks []string // paths of damaged marks
-	flaws    []flaw
+	Backups      []Backup // in order of rev
+	changeFiles  []changeFile
+	marks        []mark
+	badMarks     []string // paths of damaged marks
+	damagedFiles []damagedFile
 }
 
-// flaw describes a file that is damaged as a whole or at its end.
-type flaw struct {
+// damagedFile describes a file that is damaged as a whole or at its end.
+type damagedFile struct {
 	err error
 	rev int64 // the file may have changes up to this rev
 }
 
 // Damaged returns an error for each file that is ignored as a whole or at its end.
 func (d *Dir) Damaged() (list []error) {
-	for _, f := range d.flaws {
+	for _, f := range d.damagedFiles {
 		list = append(list, f.err)
 	}
 	return list
@@ -78,13 +78,13 @@ func (d *Dir) Damaged() (list []error) {
 func (d *Dir) Warnings() (list []string) {
 	var end int64
 	if b, ok := d.newest(); ok {
-		end, _ = d.end(b.Rev)
+		end, _ = d.reachableEnd(b.Rev)
 	}
-	for _, c := range d.changes {
+	for _, c := range d.changeFiles {
 		switch {
 		case c.From > end+1:
 			list = append(list, fmt.Sprintf("%s is not used, because the changes from rev %d to %d are missing", c.path, end+1, c.From-1))
-		case c.cut && !d.continuesAfter(c.to) && d.covering(c.to+1, nil) == nil:
+		case c.isTruncated && !d.continuesAfter(c.to) && d.fileCovering(c.to+1, nil) == nil:
 			list = append(list, fmt.Sprintf("%s is cut off after rev %d, as if it was copied while it was written", c.path, c.to))
 		}
 	}
@@ -104,7 +104,7 @@ func (d *Dir) CheckEnd() error {
 	if !ok || len(d.marks) == 0 {
 		return nil
 	}
-	end, _ := d.end(b.Rev)
+	end, _ := d.reachableEnd(b.Rev)
 	m := slices.MaxFunc(d.marks, func(a, b mark) int { return cmp.Compare(a.Rev, b.Rev) })
 	if m.Rev <= end {
 		return nil
@@ -119,7 +119,7 @@ func (d *Dir) CheckEnd() error {
 func (d *Dir) Gaps() (list []string) {
 	for i := 1; i < len(d.Backups); i++ {
 		b, next := d.Backups[i-1], d.Backups[i]
-		end, _ := d.end(b.Rev)
+		end, _ := d.reachableEnd(b.Rev)
 		marked := slices.ContainsFunc(d.marks, func(m mark) bool { return end < m.Rev && m.Rev < next.Oldest })
 		if end < next.Oldest && (marked || !restoredBetween(b, next, next.Oldest-end)) {
 			list = append(list, fmt.Sprintf("changes are missing between rev %d and %s", end, next.Path))
@@ -142,7 +142,7 @@ func (d *Dir) Timelines() (list []Timeline) {
 			return append(list, Timeline{d.Backups[start:], math.MaxInt64})
 		}
 		next := d.Backups[i+1]
-		if end, _ := d.end(b.Rev); restoredBetween(b, next, next.Oldest-end) {
+		if end, _ := d.reachableEnd(b.Rev); restoredBetween(b, next, next.Oldest-end) {
 			list = append(list, Timeline{d.Backups[start : i+1], max(end, next.Oldest-1)})
 			start = i + 1
 		}
@@ -189,14 +189,14 @@ func (d *Dir) Cluster() (string, error) {
 func Open(path string) (*Dir, error) { return reopen(path, nil) }
 
 // reopen is like Open, but doesn't read a change file again if it is in known, and unchanged.
-func reopen(path string, known []changes) (*Dir, error) {
+func reopen(path string, known []changeFile) (*Dir, error) {
 	d := &Dir{}
 	addChanges := func(file string) error {
-		i := slices.IndexFunc(known, func(c changes) bool { return c.path == file })
+		i := slices.IndexFunc(known, func(c changeFile) bool { return c.path == file })
 		if i < 0 || !known[i].isCurrent() {
 			return d.addChanges(file)
 		}
-		d.changes = append(d.changes, known[i])
+		d.changeFiles = append(d.changeFiles, known[i])
 		return nil
 	}
 	// The marks come first, so that none is ahead of the changes while an archiver runs. The
@@ -206,13 +206,13 @@ func reopen(path string, known []changes) (*Dir, error) {
 		return nil, err
 	}
 	slices.SortFunc(d.Backups, func(a, b Backup) int { return cmp.Or(cmp.Compare(a.Rev, b.Rev), a.Taken.Compare(b.Taken)) })
-	slices.SortFunc(d.changes, func(a, b changes) int { return cmp.Compare(a.From, b.From) })
-	for _, c := range d.changes {
-		if c.cut && d.continuesAfter(c.to) {
+	slices.SortFunc(d.changeFiles, func(a, b changeFile) int { return cmp.Compare(a.From, b.From) })
+	for _, c := range d.changeFiles {
+		if c.isTruncated && d.continuesAfter(c.to) {
 			c.damage = fmt.Errorf("%w: the block at offset %d is incomplete", ErrDamaged, c.size)
 		}
-		if c.damage != nil && d.covering(c.to+1, nil) == nil { // otherwise another file has these changes
-			d.flaws = append(d.flaws, flaw{fmt.Errorf("%s: %w", c.path, c.damage), c.to + 1})
+		if c.damage != nil && d.fileCovering(c.to+1, nil) == nil { // otherwise another file has these changes
+			d.damagedFiles = append(d.damagedFiles, damagedFile{fmt.Errorf("%s: %w", c.path, c.damage), c.to + 1})
 		}
 	}
 	return d, nil
@@ -232,7 +232,7 @@ func (d *Dir) addAll(dir, suffix string, add func(file string) error) error {
 		switch err := add(file); {
 		case err == nil, errors.Is(err, fs.ErrNotExist): // an archiver may have deleted the file in the meantime
 		case errors.Is(err, ErrDamaged), errors.Is(err, backup.ErrDamaged):
-			d.flaws = append(d.flaws, flaw{fmt.Errorf("%s: %w", file, err), math.MaxInt64})
+			d.damagedFiles = append(d.damagedFiles, damagedFile{fmt.Errorf("%s: %w", file, err), math.MaxInt64})
 		default:
 			return fmt.Errorf("%s: %w", file, err)
 		}
@@ -244,14 +244,14 @@ func (d *Dir) addAll(dir, suffix string, add func(file string) error) error {
 // after rev. A file that ends there has then lost them. It was not just copied too early.
 func (d *Dir) continuesAfter(rev int64) bool {
 	return slices.ContainsFunc(d.marks, func(m mark) bool { return m.Rev > rev }) ||
-		slices.ContainsFunc(d.changes, func(c changes) bool { return c.From > rev+1 })
+		slices.ContainsFunc(d.changeFiles, func(c changeFile) bool { return c.From > rev+1 })
 }
 
-// LeaveOut excludes a backup from plans because it can't be loaded; err is the
+// Exclude excludes a backup from plans because it can't be loaded; err is the
 // reason.
-func (d *Dir) LeaveOut(b Backup, err error) {
+func (d *Dir) Exclude(b Backup, err error) {
 	d.Backups = slices.DeleteFunc(d.Backups, func(other Backup) bool { return other.Path == b.Path })
-	d.flaws = append(d.flaws, flaw{fmt.Errorf("%s: %w", b.Path, err), b.Rev})
+	d.damagedFiles = append(d.damagedFiles, damagedFile{fmt.Errorf("%s: %w", b.Path, err), b.Rev})
 }
 
 func (d *Dir) addBackup(file string) error {
@@ -281,8 +281,8 @@ func (d *Dir) addChanges(file string) error {
 	if err != nil {
 		return err
 	}
-	c := changes{path: file, info: info}
-	if c.Header, c.start, err = readHeader(f); err == errBegun {
+	c := changeFile{path: file, info: info}
+	if c.Header, c.start, err = readHeader(f); err == errHeaderIncomplete {
 		return nil
 	} else if err != nil {
 		return err
@@ -295,8 +295,8 @@ func (d *Dir) addChanges(file string) error {
 		}
 		if !ok {
 			if c.size < info.Size() && !inUse(file) {
-				c.cut = isCut(f, b, info.Size())
-				if !c.cut {
+				c.isTruncated = isCut(f, b, info.Size())
+				if !c.isTruncated {
 					c.damage = fmt.Errorf("%w: the block at offset %d has a wrong length", ErrDamaged, c.size)
 				}
 			}
@@ -316,17 +316,17 @@ func (d *Dir) addChanges(file string) error {
 		c.to = b.rev
 		c.last = b.time
 	}
-	if c.to >= c.From || c.damage != nil || c.cut {
-		d.changes = append(d.changes, c)
+	if c.to >= c.From || c.damage != nil || c.isTruncated {
+		d.changeFiles = append(d.changeFiles, c)
 	}
 	return nil
 }
 
-// covering returns the file that has the changes of rev and extends to the highest
+// fileCovering returns the file that has the changes of rev and extends to the highest
 // rev, or nil if no file has them. It ignores the files in skip.
-func (d *Dir) covering(rev int64, skip map[string]bool) (found *changes) {
-	for i := range d.changes {
-		c := &d.changes[i]
+func (d *Dir) fileCovering(rev int64, skip map[string]bool) (found *changeFile) {
+	for i := range d.changeFiles {
+		c := &d.changeFiles[i]
 		if c.From <= rev && rev <= c.to && !skip[c.path] && (found == nil || c.to > found.to) {
 			found = c
 		}
@@ -334,12 +334,12 @@ func (d *Dir) covering(rev int64, skip map[string]bool) (found *changes) {
 	return found
 }
 
-// end returns the last rev (to) that can be reached from rev without a gap in the
+// reachableEnd returns the last rev (to) that can be reached from rev without a gap in the
 // changes. last is the last time at which to is known to have been the store's
 // newest rev, or 0 if there are neither changes nor marks.
-func (d *Dir) end(rev int64) (to, last int64) {
-	for i := range d.changes { // in the order of their first revs
-		if c := &d.changes[i]; c.From <= rev+1 && c.to > rev {
+func (d *Dir) reachableEnd(rev int64) (to, last int64) {
+	for i := range d.changeFiles { // in the order of their first revs
+		if c := &d.changeFiles[i]; c.From <= rev+1 && c.to > rev {
 			rev, last = c.to, c.last
 		}
 	}
@@ -358,7 +358,7 @@ func (d *Dir) resumeAfter(oldest int64) (to int64) {
 		if to > 0 && to >= oldest {
 			return to
 		}
-		to, _ = d.end(b.Rev)
+		to, _ = d.reachableEnd(b.Rev)
 	}
 	return to
 }
@@ -384,7 +384,7 @@ type Range struct {
 // may reach back further.
 func (d *Dir) Ranges() (list []Range) {
 	for _, b := range d.Backups {
-		to, last := d.end(b.Rev)
+		to, last := d.reachableEnd(b.Rev)
 		until := b.Time
 		if last != 0 {
 			until = time.Unix(0, last).UTC()

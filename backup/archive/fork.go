@@ -71,35 +71,35 @@ func (f fingerprint) contradicts(g fingerprint) bool {
 	return f.Epoch == g.Epoch && f.Time > g.Time
 }
 
-// claim is a change that the history of a file has.
-type claim struct {
+// fileFingerprint is a change that the history of a file has.
+type fileFingerprint struct {
 	fingerprint
 	path string
 }
 
-// claims returns the fingerprints that Open has read, in order of rev.
-func (d *Dir) claims() (list []claim) {
-	for _, c := range d.changes {
-		list = append(list, claim{c.after, c.path}, claim{c.newest, c.path})
+// fingerprints returns the fingerprints that Open has read, in order of rev.
+func (d *Dir) fingerprints() (list []fileFingerprint) {
+	for _, c := range d.changeFiles {
+		list = append(list, fileFingerprint{c.after, c.path}, fileFingerprint{c.newest, c.path})
 	}
 	for _, m := range d.marks {
-		list = append(list, claim{m.After, m.path})
+		list = append(list, fileFingerprint{m.After, m.path})
 	}
-	slices.SortStableFunc(list, func(a, b claim) int { return cmp.Compare(a.Rev, b.Rev) })
-	return slices.DeleteFunc(list, func(c claim) bool { return c.Rev == 0 })
+	slices.SortStableFunc(list, func(a, b fileFingerprint) int { return cmp.Compare(a.Rev, b.Rev) })
+	return slices.DeleteFunc(list, func(c fileFingerprint) bool { return c.Rev == 0 })
 }
 
 // checkForks returns an error if two files contradict each other. It loads no backup.
 func (d *Dir) checkForks() error {
-	var previous claim
-	for _, c := range d.claims() {
+	var previous fileFingerprint
+	for _, c := range d.fingerprints() {
 		if c.contradicts(previous.fingerprint) {
 			return forkError(previous.path, c.path)
 		}
 		if c.Rev == previous.Rev {
 			continue
 		}
-		for _, other := range d.claimsAbout(c.Rev) {
+		for _, other := range d.fingerprintsAround(c.Rev) {
 			if c.contradicts(other.fingerprint) {
 				return forkError(other.path, c.path)
 			}
@@ -109,24 +109,24 @@ func (d *Dir) checkForks() error {
 	return nil
 }
 
-// claimsAbout returns what the files show about rev besides their fingerprints: its change in
+// fingerprintsAround returns what the files show about rev besides their fingerprints: its change in
 // each file that continues after it, and the times of earlier backups.
-func (d *Dir) claimsAbout(rev int64) (list []claim) {
-	for i := range d.changes {
-		if c := &d.changes[i]; c.From <= rev && rev <= c.to && rev != c.newest.Rev {
-			list = append(list, claim{c.find(rev), c.path})
+func (d *Dir) fingerprintsAround(rev int64) (list []fileFingerprint) {
+	for i := range d.changeFiles {
+		if c := &d.changeFiles[i]; c.From <= rev && rev <= c.to && rev != c.newest.Rev {
+			list = append(list, fileFingerprint{c.find(rev), c.path})
 		}
 	}
 	for i := range d.Backups {
 		if b := &d.Backups[i]; b.Rev < rev {
-			list = append(list, claim{fingerprint{Epoch: b.Epoch, Rev: b.Rev, Time: b.Time.UnixNano()}, b.Path})
+			list = append(list, fileFingerprint{fingerprint{Epoch: b.Epoch, Rev: b.Rev, Time: b.Time.UnixNano()}, b.Path})
 		}
 	}
 	return list
 }
 
 // find returns the first change at or after rev, or zero if it can't be read.
-func (c *changes) find(rev int64) (found fingerprint) {
+func (c *changeFile) find(rev int64) (found fingerprint) {
 	c.each(rev, func(ch Change) bool {
 		found = ch.fingerprint(c.Epoch)
 		return false
@@ -136,7 +136,7 @@ func (c *changes) find(rev int64) (found fingerprint) {
 
 // each calls fn for the changes from rev on, until fn returns false. It stops silently at
 // damage, which a restore reports if it needs these changes.
-func (c *changes) each(rev int64, fn func(Change) bool) {
+func (c *changeFile) each(rev int64, fn func(Change) bool) {
 	f, err := os.Open(c.path)
 	if err != nil {
 		return
@@ -156,8 +156,8 @@ func (c *changes) each(rev int64, fn func(Change) bool) {
 // CheckBackup returns an error if a file that ends at or after rev from contradicts the
 // history in st, which was loaded from b.
 func (d *Dir) CheckBackup(b Backup, st *store.Store, from int64) error {
-	for i := range d.changes {
-		if c := &d.changes[i]; c.to >= from && c.contradicts(st) {
+	for i := range d.changeFiles {
+		if c := &d.changeFiles[i]; c.to >= from && c.contradicts(st) {
 			return forkError(b.Path, c.path)
 		}
 	}
@@ -172,9 +172,9 @@ func (d *Dir) CheckBackup(b Backup, st *store.Store, from int64) error {
 // checkOverlaps returns an error if two files have different changes for a rev that was
 // replayed into st after b.
 func (d *Dir) checkOverlaps(b Backup, st *store.Store) error {
-	var furthest *changes // of the files before c, the one that ends last
-	for i := range d.changes {
-		c := &d.changes[i]
+	var furthest *changeFile // of the files before c, the one that ends last
+	for i := range d.changeFiles {
+		c := &d.changeFiles[i]
 		if c.to <= b.Rev || c.From > st.Rev() {
 			continue
 		}
@@ -190,7 +190,7 @@ func (d *Dir) checkOverlaps(b Backup, st *store.Store) error {
 }
 
 // contradicts reports whether the history in st has another change than c for some rev.
-func (c *changes) contradicts(st *store.Store) bool {
+func (c *changeFile) contradicts(st *store.Store) bool {
 	differs := c.after.contradicts(fingerprintIn(st, c.after.Rev))
 	if differs || c.From > st.Rev() {
 		return differs

@@ -185,15 +185,15 @@ func (w *writer) close() error {
 	return errors.Join(os.Remove(w.f.Name()), w.f.Close())
 }
 
-// errBegun means that the header line is incomplete. The archiver is still writing
+// errHeaderIncomplete means that the header line is incomplete. The archiver is still writing
 // it, or was killed.
-var errBegun = errors.New("its first line has no end")
+var errHeaderIncomplete = errors.New("its first line has no end")
 
 // readHeader reads the header line and returns the offset of the first block.
 func readHeader(f *os.File) (h Header, at int64, err error) {
 	line, err := bufio.NewReader(io.NewSectionReader(f, 0, 1<<16)).ReadBytes('\n')
 	if _, rest, _ := bytes.Cut(line, []byte(`"}`)); err == io.EOF && len(rest) == 0 {
-		return h, 0, errBegun
+		return h, 0, errHeaderIncomplete
 	}
 	if err == nil || err == io.EOF {
 		var stored headerLine

@@ -73,7 +73,7 @@ func (d *Dir) oldMarks() (paths []string) {
 		return nil
 	}
 	for _, m := range d.marks {
-		if d.covering(m.Rev+1, nil) != nil || m.Time.UnixNano() < d.quietUntil(m.Rev) || m.Rev < d.Backups[0].Rev {
+		if d.fileCovering(m.Rev+1, nil) != nil || m.Time.UnixNano() < d.quietUntil(m.Rev) || m.Rev < d.Backups[0].Rev {
 			paths = append(paths, m.path)
 		}
 	}
@@ -92,7 +92,7 @@ func (r *recorder) confirm(ctx context.Context) error {
 	var previous int64
 	for sleep.For(ctx, markEvery) == nil {
 		asked := time.Now()
-		now, ok := r.a.now(ctx) // before the rev, so that the store had no later change at this time
+		now, ok := r.a.storeNow(ctx) // before the rev, so that the store had no later change at this time
 		if !ok {
 			continue
 		}
@@ -117,7 +117,7 @@ func (r *recorder) confirm(ctx context.Context) error {
 func (r *recorder) writeMark() error {
 	m := r.latest
 	caughtUp := r.rev >= m.Rev && len(r.pending) == 0
-	if m.Rev == 0 || !caughtUp || time.Since(r.heard) > maxSilence {
+	if m.Rev == 0 || !caughtUp || time.Since(r.lastStepAt) > maxSilence {
 		return nil
 	}
 	r.latest = mark{}
@@ -125,7 +125,7 @@ func (r *recorder) writeMark() error {
 		return err
 	}
 	if r.a.markPath == "" {
-		r.a.markPath = r.a.name() + markSuffix
+		r.a.markPath = r.a.newPath() + markSuffix
 	}
 	m.Rev, m.path = r.from-1, r.a.markPath
 	m.After = r.last
@@ -179,10 +179,10 @@ func CheckTime(rev int64, changed, now time.Time) error {
 		rev, changed.UTC().Format(time.RFC3339))
 }
 
-// now estimates the store's clock: the time that the nodes reported, plus the time since
+// storeNow estimates the store's clock: the time that the nodes reported, plus the time since
 // then by the monotonic clock of this machine. It is never ahead of the store's clock.
 // ok is false until a node has reported its clock.
-func (a *Archiver) now(ctx context.Context) (_ time.Time, ok bool) {
+func (a *Archiver) storeNow(ctx context.Context) (_ time.Time, ok bool) {
 	if a.storeTime.IsZero() || time.Since(a.clockRead) > readClockEvery {
 		// If this fails, the clock continues from its last reading.
 		if t, err := StoreTime(ctx, a.DB); err == nil && !t.IsZero() {

@@ -24,15 +24,15 @@ type Plan struct {
 	to  int64 // the last rev that can be replayed
 }
 
-// Whole reports whether the backup's own history has the target, so that there are
+// BackupHasTarget reports whether the backup's own history has the target, so that there are
 // no changes to apply.
-func (p *Plan) Whole() bool { return p.to == 0 }
+func (p *Plan) BackupHasTarget() bool { return p.to == 0 }
 
 // Plan returns the plan to restore t. If that is impossible, the error lists what
 // the archive has.
 func (d *Dir) Plan(t Target) (*Plan, error) {
 	if len(d.Backups) == 0 {
-		return nil, d.withFlaws(errors.New("it has no backup: 'doozer archive' makes one when it starts"))
+		return nil, d.withDamagedFiles(errors.New("it has no backup: 'doozer archive' makes one when it starts"))
 	}
 	var before *Backup // the newest backup at or before the target
 	for i := range d.Backups {
@@ -44,26 +44,26 @@ func (d *Dir) Plan(t Target) (*Plan, error) {
 	if before == nil {
 		// Only the history of the first backup can help. The restore checks whether
 		// it reaches back far enough.
-		return d.whole(d.Backups[0], t)
+		return d.planFromHistory(d.Backups[0], t)
 	}
-	to, last := d.end(before.Rev)
+	to, last := d.reachableEnd(before.Rev)
 	plan := &Plan{Backup: *before, Target: t, dir: d, to: to}
-	next := d.after(to)
+	next := d.backupAfter(to)
 	switch {
 	case t.Rev != 0 && t.Rev <= to, !t.Time.IsZero() && last >= t.start().UnixNano():
 		return plan, nil
 	case t.Rev == 0 && next == nil:
-		return plan, d.endsAt(to)
+		return plan, d.checkNothingAfter(to)
 	}
 	// Some changes are missing. The history of the next backup may have them.
 	if next != nil && (t.Rev == 0 || t.Rev <= next.Rev) && next.Oldest <= max(to, t.Rev) {
-		return d.whole(*next, t)
+		return d.planFromHistory(*next, t)
 	}
-	return nil, d.withFlaws(d.missingError(t))
+	return nil, d.withDamagedFiles(d.missingError(t))
 }
 
-// whole returns the plan to restore t from the history of a backup.
-func (d *Dir) whole(b Backup, t Target) (*Plan, error) {
+// planFromHistory returns the plan to restore t from the history of a backup.
+func (d *Dir) planFromHistory(b Backup, t Target) (*Plan, error) {
 	if !t.Time.IsZero() {
 		if err := CheckTime(b.Rev, b.Time, b.Taken); err != nil {
 			return nil, err
@@ -72,44 +72,44 @@ func (d *Dir) whole(b Backup, t Target) (*Plan, error) {
 	return &Plan{Backup: b, Target: t, dir: d}, nil
 }
 
-// endsAt returns an error if a file may have changes after rev to, the last readable rev.
+// checkNothingAfter returns an error if a file may have changes after rev to, the last readable rev.
 // Such a file is damaged, or lies behind a hole.
-func (d *Dir) endsAt(to int64) error {
-	for _, f := range d.flaws {
+func (d *Dir) checkNothingAfter(to int64) error {
+	for _, f := range d.damagedFiles {
 		if f.rev > to {
-			return lostAfter(to, f.err)
+			return unrestorableAfter(to, f.err)
 		}
 	}
-	for _, c := range d.changes {
+	for _, c := range d.changeFiles {
 		if c.From > to+1 {
-			return lostAfter(to, fmt.Errorf("the changes from rev %d to %d are missing, so %s can't be used", to+1, c.From-1, c.path))
+			return unrestorableAfter(to, fmt.Errorf("the changes from rev %d to %d are missing, so %s can't be used", to+1, c.From-1, c.path))
 		}
 	}
 	return nil
 }
 
-// lostAfter adds the remedy to the reason why the changes after rev can't be restored.
-func lostAfter(rev int64, why error) error {
+// unrestorableAfter adds the remedy to the reason why the changes after rev can't be restored.
+func unrestorableAfter(rev int64, why error) error {
 	return fmt.Errorf("%w; wait if the archiver is making a backup, find another copy, or accept the loss of all changes after rev %d: restore with --to %[2]d", why, rev)
 }
 
-// withFlaws adds the damaged files to err.
-func (d *Dir) withFlaws(err error) error {
-	for _, f := range d.flaws {
+// withDamagedFiles adds the damaged files to err.
+func (d *Dir) withDamagedFiles(err error) error {
+	for _, f := range d.damagedFiles {
 		err = fmt.Errorf("%w; ignored: %w", err, f.err)
 	}
 	return err
 }
 
-// From returns a plan for the changes from a backup up to rev to, or all of them if
+// PlanFrom returns a plan for the changes from a backup up to rev to, or all of them if
 // to is 0. It returns false if some are missing; the plan then ends before the gap.
-func (d *Dir) From(b Backup, to int64) (*Plan, bool) {
-	end, _ := d.end(b.Rev)
+func (d *Dir) PlanFrom(b Backup, to int64) (*Plan, bool) {
+	end, _ := d.reachableEnd(b.Rev)
 	return &Plan{Backup: b, Target: Target{Rev: to}, dir: d, to: end}, end >= to
 }
 
-// after returns the oldest backup after rev, or nil if no backup is newer.
-func (d *Dir) after(rev int64) *Backup {
+// backupAfter returns the oldest backup after rev, or nil if no backup is newer.
+func (d *Dir) backupAfter(rev int64) *Backup {
 	for i := range d.Backups {
 		if d.Backups[i].Rev > rev {
 			return &d.Backups[i]
@@ -141,14 +141,14 @@ func (p *Plan) Changes() iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) {
 		damaged := map[string]bool{}
 		var why, wrongTime error
-		for rev := p.Backup.Rev; rev < p.to && !p.passed(rev+1, 0); {
-			c := p.dir.covering(rev+1, damaged)
+		for rev := p.Backup.Rev; rev < p.to && !p.isAfterTarget(rev+1, 0); {
+			c := p.dir.fileCovering(rev+1, damaged)
 			if c == nil {
-				yield(Change{}, lostAfter(rev, why))
+				yield(Change{}, unrestorableAfter(rev, why))
 				return
 			}
 			done, err := c.read(rev, func(ch Change) bool {
-				if p.passed(ch.Rev, ch.Time) {
+				if p.isAfterTarget(ch.Rev, ch.Time) {
 					wrongTime = p.checkTime(ch)
 					return false
 				}
@@ -173,7 +173,7 @@ func (p *Plan) Changes() iter.Seq2[Change, error] {
 // may be out of order, and repeat. It yields an error for a damaged file, and continues with the next.
 func (d *Dir) ChangesBetween(rev, end int64) iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) {
-		for _, c := range d.changes {
+		for _, c := range d.changeFiles {
 			if c.to <= rev || c.From > end {
 				continue
 			}
@@ -206,8 +206,8 @@ func (p *Plan) Replay(ctx context.Context, st *store.Store) (n int, err error) {
 	return n, p.dir.checkOverlaps(p.Backup, st)
 }
 
-// passed reports whether a change is after the target.
-func (p *Plan) passed(rev, time int64) bool {
+// isAfterTarget reports whether a change is after the target.
+func (p *Plan) isAfterTarget(rev, time int64) bool {
 	return p.Target.Rev != 0 && rev > p.Target.Rev || !p.Target.Time.IsZero() && time > p.Target.Time.UnixNano()
 }
 
@@ -222,7 +222,7 @@ func (p *Plan) checkTime(next Change) error {
 
 // read calls fn for each change with rev > after, until fn returns false. It sets
 // upTo to the last rev that was read completely.
-func (c *changes) read(after int64, fn func(Change) bool, upTo *int64) (done bool, err error) {
+func (c *changeFile) read(after int64, fn func(Change) bool, upTo *int64) (done bool, err error) {
 	f, err := os.Open(c.path)
 	if err != nil {
 		return false, err

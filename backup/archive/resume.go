@@ -22,7 +22,7 @@ const startOver = "use another directory, and another bucket for its copy"
 // resumeRev returns the first rev whose changes are missing from the archive. It
 // returns 0 if the archive is empty or can't be continued without a gap.
 func (a *Archiver) resumeRev(ctx context.Context, d *Dir) (int64, error) {
-	for _, f := range d.flaws {
+	for _, f := range d.damagedFiles {
 		if f.rev == math.MaxInt64 { // if only the end of a file is damaged, its changes are read from the store again
 			a.log(f.err.Error() + "; restores ignore it")
 		}
@@ -58,7 +58,7 @@ func (a *Archiver) resumeRev(ctx context.Context, d *Dir) (int64, error) {
 // another timeline. A restore from the archive would use that one.
 func (d *Dir) checkOrigin(now int64, epoch uint64) error {
 	b, _ := d.newest()
-	to, _ := d.end(b.Rev)
+	to, _ := d.reachableEnd(b.Rev)
 	switch {
 	case to <= now:
 		return nil
@@ -76,7 +76,7 @@ func (d *Dir) otherCluster(cluster string) string {
 			return b.Path
 		}
 	}
-	for _, c := range d.changes {
+	for _, c := range d.changeFiles {
 		if c.Cluster != cluster {
 			return c.path
 		}
@@ -91,7 +91,7 @@ func (a *Archiver) checkHistory(ctx context.Context, d *Dir, rev int64) (last fi
 	if err != nil || last.Rev == 0 {
 		return last, false, err
 	}
-	for _, c := range append(d.claims(), d.claimsAbout(last.Rev)...) {
+	for _, c := range append(d.fingerprints(), d.fingerprintsAround(last.Rev)...) {
 		if c.contradicts(last) {
 			return last, false, replacedError(c.path)
 		}
@@ -122,8 +122,8 @@ func (a *Archiver) checkDiscarded(ctx context.Context, d *Dir, first, last int64
 		}
 		return err == nil
 	}
-	for i := range d.changes {
-		if c := &d.changes[i]; c.to >= first && err == nil {
+	for i := range d.changeFiles {
+		if c := &d.changeFiles[i]; c.to >= first && err == nil {
 			c.each(first, check)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 )
 
 // MaxCount is the maximum number of programs. One transaction marks the files of
@@ -24,7 +24,7 @@ const leaveTimeout = time.Second
 
 var (
 	// ErrBadName means that the name is not valid for a barrier.
-	ErrBadName = line.ErrBadName
+	ErrBadName = lockqueue.ErrBadName
 	// ErrBadCount means that the count is not between 1 and MaxCount, or differs
 	// from the count that waiting programs have passed to Wait. Wait returns it
 	// when a heartbeat has shown that one of these programs is alive.
@@ -84,7 +84,7 @@ func (w *waiter) wait(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	g := owned.NewGuard(w.st, w.s.ID, nil)
+	g := owned.NewReaper(w.st, w.s.ID, nil)
 	defer g.Close()
 	for files, err := range owned.Follow(ctx, w.st, w.dir+"/*") {
 		g.Update(files)

@@ -26,15 +26,15 @@ func campaign(t *testing.T, c *sessiontest.Program, text string) *Leadership {
 	return l
 }
 
-// observed records what an observer sees until the test ends.
-type observed struct {
+// observerLog records what an observer sees until the test ends.
+type observerLog struct {
 	mu   sync.Mutex
 	list []Leader
 }
 
-func observe(t *testing.T, st *fakestore.Store) *observed {
+func observe(t *testing.T, st *fakestore.Store) *observerLog {
 	t.Helper()
-	o := &observed{}
+	o := &observerLog{}
 	ctx := t.Context()
 	go func() {
 		for l, err := range Observe(ctx, st.Client(), "x") {
@@ -52,7 +52,7 @@ func observe(t *testing.T, st *fakestore.Store) *observed {
 
 // seen returns the observed values in order. "-" means no leader, and "!" marks a
 // term that is smaller than an earlier one.
-func (o *observed) seen() string {
+func (o *observerLog) seen() string {
 	synctest.Wait()
 	o.mu.Lock()
 	defer o.mu.Unlock()

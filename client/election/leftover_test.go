@@ -14,7 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/httpsession"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
@@ -204,12 +204,12 @@ func TestClean(t *testing.T) {
 		}
 		occupy(t, p)
 		before := paths(st)
-		if err := line.Clean(t.Context(), other.Client); err != nil || paths(st) != before {
+		if err := lockqueue.Clean(t.Context(), other.Client); err != nil || paths(st) != before {
 			t.Error("a file that is in use was deleted:", err, paths(st), before)
 		}
 		p.Client.Cut()
 		st.Del(session.PathOf(p.ID()))
-		if err := line.Clean(t.Context(), other.Client); err != nil {
+		if err := lockqueue.Clean(t.Context(), other.Client); err != nil {
 			t.Error(err)
 		}
 		if got := paths(st, other.ID()); got != "/lock/busy/conf" {

@@ -11,36 +11,36 @@ type Bid struct {
 	// ReplID is the replication history that the node has, up to Offset. Before the
 	// offset Second, that history is the same as ReplID2. Second is -1 if there is
 	// no ReplID2.
-	ReplID   string `json:"replid"`
-	Offset   int64  `json:"offset"`
-	ReplID2  string `json:"replid2,omitempty"`
-	Second   int64  `json:"second"`
-	Priority int    `json:"priority"`
+	ReplID           string `json:"replid"`
+	Offset           int64  `json:"offset"`
+	ReplID2          string `json:"replid2,omitempty"`
+	SecondReplOffset int64  `json:"second"`
+	Priority         int    `json:"priority"`
 	// Source says where the data comes from.
 	Source Source `json:"-"`
-	// Live reports that the process was a replica or the master of the group and
+	// DataInMemory reports that the process was a replica or the master of the group and
 	// still has the group's data in memory. It may lack writes that the previous
 	// process had confirmed.
-	Live bool `json:"live,omitempty"`
-	// Partial reports that a full copy was interrupted, so the data is incomplete.
-	Partial bool `json:"partial,omitempty"`
-	// Unsound reports that the node has dropped writes before Offset. Priority is then 0,
+	DataInMemory bool `json:"live,omitempty"`
+	// CopyIncomplete reports that a full copy was interrupted, so the data is incomplete.
+	CopyIncomplete bool `json:"partial,omitempty"`
+	// DroppedWrites reports that the node has dropped writes before Offset. Priority is then 0,
 	// and elections use Node.Priority.
-	Unsound bool `json:"unsound,omitempty"`
+	DroppedWrites bool `json:"unsound,omitempty"`
 	// CantSave reports that the node can't write its files, and would reject writes as a master.
 	CantSave bool `json:"cant_save,omitempty"`
 	// Master reports that the node was a master when it was frozen.
 	Master bool `json:"master,omitempty"`
 	// Keys is the number of keys.
 	Keys int64 `json:"keys"`
-	// HeldID and HeldOffset are the history and offset that the previous process
+	// RecordedReplID and RecordedOffset are the history and offset that the previous process
 	// had at least. They are set if the process loaded an append-only file, since
 	// it then has a new ReplID.
-	HeldID     string `json:"held_id,omitempty"`
-	HeldOffset int64  `json:"held_offset,omitempty"`
-	// HeldRole is RoleMaster if the previous process may have accepted writes after that
+	RecordedReplID string `json:"held_id,omitempty"`
+	RecordedOffset int64  `json:"held_offset,omitempty"`
+	// RecordedRole is RoleMaster if the previous process may have accepted writes after that
 	// position, and otherwise RoleReplica. Stored bids may lack it.
-	HeldRole string `json:"held_role,omitempty"`
+	RecordedRole string `json:"held_role,omitempty"`
 	// Expired is the most keys that the previous process has expired after its orderly stop.
 	Expired int64 `json:"expired,omitempty"`
 
@@ -93,12 +93,12 @@ func (s Source) Outdated() bool {
 // storedBid is a Bid as its file has it, with flags in place of the Source.
 type storedBid struct {
 	bidFields
-	Restarted bool `json:"restarted,omitempty"`
-	Leftover  bool `json:"leftover,omitempty"`
-	Log       bool `json:"log,omitempty"`
-	Intact    bool `json:"intact,omitempty"`
-	Old       bool `json:"old,omitempty"`
-	Short     bool `json:"short,omitempty"`
+	Restarted      bool `json:"restarted,omitempty"`
+	FileIsLeftover bool `json:"leftover,omitempty"`
+	FromAOF        bool `json:"log,omitempty"`
+	FileIsIntact   bool `json:"intact,omitempty"`
+	FileIsOutdated bool `json:"old,omitempty"`
+	FileIsShort    bool `json:"short,omitempty"`
 }
 
 // bidFields is a Bid without its methods.
@@ -108,17 +108,17 @@ func (b *storedBid) source() Source {
 	switch {
 	case !b.Restarted:
 		return SourceMemory
-	case b.Leftover:
+	case b.FileIsLeftover:
 		return SourceNone
-	case !b.Log:
+	case !b.FromAOF:
 		return SourceRDB
-	case b.Short:
+	case b.FileIsShort:
 		return SourceCutFile
-	case b.Old && b.Intact:
+	case b.FileIsOutdated && b.FileIsIntact:
 		return SourceFailedFile
-	case b.Old:
+	case b.FileIsOutdated:
 		return SourceOlderFile
-	case b.Intact:
+	case b.FileIsIntact:
 		return SourceWholeFile
 	}
 	return SourceUncheckedFile
@@ -128,8 +128,8 @@ func (b *storedBid) source() Source {
 func (b Bid) MarshalJSON() ([]byte, error) {
 	s := b.Source
 	return json.Marshal(storedBid{
-		bidFields: bidFields(b), Restarted: s.Restarted(), Leftover: s == SourceNone,
-		Log: s.AppendOnly(), Intact: s.Checked(), Old: s.Outdated(), Short: s == SourceCutFile,
+		bidFields: bidFields(b), Restarted: s.Restarted(), FileIsLeftover: s == SourceNone,
+		FromAOF: s.AppendOnly(), FileIsIntact: s.Checked(), FileIsOutdated: s.Outdated(), FileIsShort: s == SourceCutFile,
 	})
 }
 

@@ -67,8 +67,8 @@ func (p Paths) Node(name string) string { return p.dir() + "/node/" + name }
 // Stat returns the path of a node's state.
 func (p Paths) Stat(name string) string { return p.dir() + "/stat/" + name }
 
-// Held returns the path of the record of a node's data.
-func (p Paths) Held(name string) string { return p.dir() + "/held/" + name }
+// Floor returns the path of the record of a node's data.
+func (p Paths) Floor(name string) string { return p.dir() + "/held/" + name }
 
 // Spare returns the path of the file that keeps room for a node's writes.
 func (p Paths) Spare(name string) string { return p.dir() + "/spare/" + name }
@@ -83,8 +83,8 @@ func (p Paths) Hist(epoch int64) string {
 	return p.dir() + "/hist/" + strconv.FormatInt(epoch, 10)
 }
 
-// epochName parses an epoch in a path that Bid or Hist returned.
-func epochName(name string) (int64, bool) {
+// parseEpoch parses an epoch in a path that Bid or Hist returned.
+func parseEpoch(name string) (int64, bool) {
 	n, err := strconv.ParseInt(name, 10, 64)
 	return n, err == nil && n > 0 && strconv.FormatInt(n, 10) == name
 }

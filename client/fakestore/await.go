@@ -12,8 +12,8 @@ import (
 // awaitMax limits how long one Await waits.
 const awaitMax = time.Minute
 
-// awaiter is one Await in progress.
-type awaiter struct {
+// pendingAwait is one Await in progress.
+type pendingAwait struct {
 	s     *Store
 	a     *client.Await
 	glob  *store.Glob
@@ -28,9 +28,9 @@ func (c *Client) Await(ctx context.Context, a client.Await) (client.Awaited, err
 	if err := k.checkUTF8(); err != nil {
 		return client.Awaited{}, err
 	}
-	w := &awaiter{s: c.s, a: &a}
+	w := &pendingAwait{s: c.s, a: &a}
 	var out client.Awaited
-	var wait *waiter
+	var wait *changeWaiter
 	err := c.call(ctx, k, func(ctx context.Context) (err error) {
 		c.s.count(func(n *Counts) { n.Awaits++ })
 		if err = w.check(); err != nil {
@@ -83,7 +83,7 @@ func (c *Client) Await(ctx context.Context, a client.Await) (client.Awaited, err
 }
 
 // check validates the request and sets glob and conds.
-func (w *awaiter) check() (err error) {
+func (w *pendingAwait) check() (err error) {
 	if w.glob, err = store.CompileGlob(w.a.Glob); err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (w *awaiter) check() (err error) {
 
 // evaluate returns the current result. If the Await is not complete, it also
 // returns a waiter for the changes that can complete it.
-func (w *awaiter) evaluate() (out client.Awaited, wait *waiter, err error) {
+func (w *pendingAwait) evaluate() (out client.Awaited, wait *changeWaiter, err error) {
 	w.s.mu.Lock()
 	defer w.s.mu.Unlock()
 	if err := w.s.tree.Holds(w.conds); err != nil {

@@ -228,9 +228,9 @@ var calls = []struct {
 	}},
 }
 
-// readLostHistory makes calls that need history that the store no longer has. Only
+// readDroppedHistory makes calls that need history that the store no longer has. Only
 // the last write is still in the history.
-func readLostHistory(p *player) {
+func readDroppedHistory(p *player) {
 	first, last := p.at(1), p.at(len(p.revs))
 	p.get("/a", client.AtRev(first))
 	p.stat("/a", client.AtRev(first))

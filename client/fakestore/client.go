@@ -63,10 +63,10 @@ type Client struct {
 	// notified when it rises.
 	epoch    uint64
 	restored sleep.Broadcast
-	// late counts the late writes that are not applied yet, and applied is signaled
+	// lateWrites counts the late writes that are not applied yet, and applied is signaled
 	// when it falls. A WaitGroup would forbid a new write during WaitLate.
-	late    int
-	applied sync.Cond
+	lateWrites int
+	applied    sync.Cond
 }
 
 // Client returns a new client of the store.
@@ -120,7 +120,7 @@ func (c *Client) Heal() {
 func (c *Client) WaitLate() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.late > 0 {
+	for c.lateWrites > 0 {
 		c.applied.Wait()
 	}
 }
@@ -129,12 +129,12 @@ func (c *Client) WaitLate() {
 func (c *Client) applyLate(write func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.late++
+	c.lateWrites++
 	time.AfterFunc(Lateness, func() {
 		write()
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.late--
+		c.lateWrites--
 		c.applied.Broadcast()
 	})
 }

@@ -25,13 +25,13 @@ type Store struct {
 	clients []*Client
 	stamp   func() time.Time
 	// waiting finds the waiters for a changed path. waiters has all waiters.
-	waiting store.Index[*waiter]
-	waiters map[*waiter]bool
+	waiting store.Index[*changeWaiter]
+	waiters map[*changeWaiter]bool
 	all     *store.Glob // matches every file
 }
 
-// waiter waits for the next change of a file that matches one of its globs.
-type waiter struct {
+// changeWaiter waits for the next change of a file that matches one of its globs.
+type changeWaiter struct {
 	globs []*store.Glob
 	woken chan struct{} // closed by that change
 }
@@ -46,7 +46,7 @@ type Counts struct {
 
 // New returns an empty store with the default settings of a node.
 func New() *Store {
-	s := &Store{stamp: time.Now, tree: store.NewAt(store.NewestLevel), all: store.Below("/"), waiters: make(map[*waiter]bool)}
+	s := &Store{stamp: time.Now, tree: store.NewAt(store.NewestLevel), all: store.Below("/"), waiters: make(map[*changeWaiter]bool)}
 	_, _ = s.command(&store.Command{Kind: store.Configure, Config: &store.Config{Epoch: 1, Volatile: livestate.SessionGlob()}})
 	return s
 }
@@ -231,8 +231,8 @@ func (s *Store) command(c *store.Command) (int64, error) {
 		ev := eventOf(e)
 		ev.More = !e.Last()
 		s.log = append(s.log, ev)
-		var woken []*waiter
-		s.waiting.Match(e.Path(), func(w *waiter) { woken = append(woken, w) })
+		var woken []*changeWaiter
+		s.waiting.Match(e.Path(), func(w *changeWaiter) { woken = append(woken, w) })
 		for _, w := range woken {
 			s.forget(w)
 			close(w.woken)
@@ -243,8 +243,8 @@ func (s *Store) command(c *store.Command) (int64, error) {
 
 // wait returns a waiter for the next change to a file that matches one of globs.
 // The caller holds s.mu, and must pass the waiter to forget if it stops waiting.
-func (s *Store) wait(globs ...*store.Glob) *waiter {
-	w := &waiter{globs: globs, woken: make(chan struct{})}
+func (s *Store) wait(globs ...*store.Glob) *changeWaiter {
+	w := &changeWaiter{globs: globs, woken: make(chan struct{})}
 	s.waiters[w] = true
 	for _, g := range globs {
 		s.waiting.Add(g, w)
@@ -253,7 +253,7 @@ func (s *Store) wait(globs ...*store.Glob) *waiter {
 }
 
 // forget removes a waiter. The caller holds s.mu.
-func (s *Store) forget(w *waiter) {
+func (s *Store) forget(w *changeWaiter) {
 	for _, g := range w.globs {
 		s.waiting.Remove(g, w)
 	}
@@ -262,7 +262,7 @@ func (s *Store) forget(w *waiter) {
 }
 
 // giveUp is forget for callers that don't hold s.mu.
-func (s *Store) giveUp(w *waiter) {
+func (s *Store) giveUp(w *changeWaiter) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.forget(w)

@@ -317,6 +317,6 @@ func TestTwinWindow(t *testing.T) {
 		})
 		st.Forget()
 		play(t, fake, node, func(p *player) { p.set("/a", "5") })
-		play(t, fake, node, readLostHistory)
+		play(t, fake, node, readDroppedHistory)
 	})
 }

@@ -64,25 +64,25 @@ type watch struct {
 	nextCut <-chan struct{}
 
 	begun bool
-	// live: the watch has processed log[:at]. Otherwise it has to catch up from
+	// caughtUp: the watch has processed log[:at]. Otherwise it has to catch up from
 	// pos.
-	live bool
-	at   int
+	caughtUp bool
+	at       int
 	// pos: every change with rev <= pos in the store's timeline has been queued.
 	pos   int64
 	epoch uint64
 	queue []client.Event
-	// whole is set if queue is a snapshot or a resync, which may be empty.
-	whole bool
+	// queueIsSnapshot is set if queue is a snapshot or a resync, which may be empty.
+	queueIsSnapshot bool
 	// known contains the revs of the consumer's files. It is nil without Snapshot.
 	known map[string]int64
-	// lost is the last rev before the changes that a resync replaces, or -1 without
+	// resyncFrom is the last rev before the changes that a resync replaces, or -1 without
 	// a resync.
-	lost int64
+	resyncFrom int64
 }
 
 func newWatch(c *Client, glob string, cfg client.WatchConfig) *watch {
-	w := &watch{c: c, cfg: cfg, lost: -1}
+	w := &watch{c: c, cfg: cfg, resyncFrom: -1}
 	w.glob, w.err = store.CompileGlob(glob)
 	if cfg.Snapshot {
 		w.known = make(map[string]int64)
@@ -111,10 +111,10 @@ func (w *watch) step(ctx context.Context) (step client.Step, err error) {
 		}
 	}
 	step.Rev = w.pos
-	if !w.whole {
+	if !w.queueIsSnapshot {
 		step.Rev = w.queue[0].Rev
 	}
-	for len(w.queue) > 0 && (w.whole || w.queue[0].Rev == step.Rev) {
+	for len(w.queue) > 0 && (w.queueIsSnapshot || w.queue[0].Rev == step.Rev) {
 		step.Events = append(step.Events, w.pop())
 	}
 	return step, nil
@@ -129,8 +129,8 @@ func (w *watch) pop() client.Event {
 
 // await refills the empty queue. It remains empty only for a snapshot or a resync.
 func (w *watch) await(ctx context.Context) error {
-	w.whole = false
-	for w.err == nil && len(w.queue) == 0 && !w.whole {
+	w.queueIsSnapshot = false
+	for w.err == nil && len(w.queue) == 0 && !w.queueIsSnapshot {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -139,7 +139,7 @@ func (w *watch) await(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		w.live = w.live && !cut
+		w.caughtUp = w.caughtUp && !cut
 		if w.nextCut == nil && w.cfg.Interrupted != nil {
 			w.nextCut = w.c.cuts.Next()
 		}
@@ -147,10 +147,10 @@ func (w *watch) await(ctx context.Context) error {
 		if err != nil {
 			w.err = err
 		}
-		if w.lost >= 0 && w.cfg.Resynced != nil {
-			w.cfg.Resynced(w.lost, w.pos)
+		if w.resyncFrom >= 0 && w.cfg.Resynced != nil {
+			w.cfg.Resynced(w.resyncFrom, w.pos)
 		}
-		w.lost = -1
+		w.resyncFrom = -1
 		if wait == nil {
 			continue
 		}
@@ -172,7 +172,7 @@ func (w *watch) reportCut() {
 }
 
 // sleep waits for a matching change and reports progress to the consumer.
-func (w *watch) sleep(ctx context.Context, wait *waiter) error {
+func (w *watch) sleep(ctx context.Context, wait *changeWaiter) error {
 	var tick <-chan time.Time
 	if w.cfg.Progress != nil {
 		w.cfg.Progress(w.pos)
@@ -199,12 +199,12 @@ func (w *watch) sleep(ctx context.Context, wait *waiter) error {
 
 // fill queues new events. If there are no new events, it returns a waiter for the
 // next change.
-func (w *watch) fill() (*waiter, error) {
+func (w *watch) fill() (*changeWaiter, error) {
 	s := w.c.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	epoch := s.tree.Config().Epoch
-	w.live = w.live && w.epoch == epoch
+	w.caughtUp = w.caughtUp && w.epoch == epoch
 	w.epoch = epoch
 	var err error
 	switch {
@@ -212,7 +212,7 @@ func (w *watch) fill() (*waiter, error) {
 		err = w.resync()
 	case !w.begun && w.cfg.From <= 0:
 		w.pos = s.tree.Rev()
-	case !w.live:
+	case !w.caughtUp:
 		if !w.begun {
 			w.pos = w.cfg.From - 1
 		}
@@ -229,12 +229,12 @@ func (w *watch) fill() (*waiter, error) {
 		return nil, err
 	}
 	w.begun = true
-	w.live = true
+	w.caughtUp = true
 	w.at = len(s.log)
 	w.pos = max(w.pos, s.tree.Rev())
 	linkRevs(w.queue)
 	w.updateKnown()
-	if len(w.queue) > 0 || w.whole {
+	if len(w.queue) > 0 || w.queueIsSnapshot {
 		return nil, nil
 	}
 	return s.wait(w.glob), nil
@@ -248,7 +248,7 @@ func (w *watch) catchUp() (err error) {
 		if w.cfg.NoResync {
 			return &store.Error{Code: store.TooLate, Rev: oldest}
 		}
-		w.lost = w.pos
+		w.resyncFrom = w.pos
 		return w.resync()
 	}
 	if w.pos < s.tree.Rev() {
@@ -265,7 +265,7 @@ func (w *watch) resync() error {
 	if err != nil {
 		return err
 	}
-	w.whole = true
+	w.queueIsSnapshot = true
 	there := make(map[string]bool)
 	for _, f := range files {
 		there[f.Path] = true

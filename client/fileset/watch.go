@@ -53,8 +53,8 @@ func (f Files) watch(ctx context.Context, db *client.Client, eager bool, opts []
 		return w, nil
 	}
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
-	p := &pair{files: f, db: db, cfg: client.WatchConfigOf(opts...), eager: eager, stop: stop}
-	err := f.each(ctx, db, func(glob string) error { return p.start(ctx, life, glob, opts) })
+	p := &watchPair{files: f, db: db, cfg: client.WatchConfigOf(opts...), eager: eager, stop: stop}
+	err := f.forEachGlob(ctx, db, func(glob string) error { return p.start(ctx, life, glob, opts) })
 	if err == nil && len(p.sides) == 2 {
 		return p, nil
 	}
@@ -65,7 +65,7 @@ func (f Files) watch(ctx context.Context, db *client.Client, eager bool, opts []
 	return Files{Globs: []string{p.sides[0].glob}}.Watch(ctx, db, opts...) // the caller may read only this one
 }
 
-// pair merges the watch of a file with the watch of the files below its path. No single glob
+// watchPair merges the watch of a file with the watch of the files below its path. No single glob
 // matches both: /app** also matches /apple, needs the right to read it, and reaches back only as
 // far as the whole parent directory.
 //
@@ -77,16 +77,16 @@ func (f Files) watch(ctx context.Context, db *client.Client, eager bool, opts []
 // reached its rev.
 //
 // Only the caller of Next uses the fields.
-type pair struct {
+type watchPair struct {
 	files Files
 	db    *client.Client
 	cfg   client.WatchConfig
 	eager bool
-	sides []*side // the file, and the files below it
+	sides []*watchSide // the file, and the files below it
 
-	inStep    *side // the side that has delivered only a part of a step, or nil
-	floor     int64 // the rev of the latest snapshot or resync
-	resyncing bool  // a resync was reported, and no progress since
+	unfinishedSide *watchSide // the side that has delivered only a part of a step, or nil
+	minProgressRev int64      // the rev of the latest snapshot or resync
+	resyncing      bool       // a resync was reported, and no progress since
 
 	stop    context.CancelFunc
 	readers sync.WaitGroup
@@ -99,20 +99,20 @@ const (
 	endRev     = math.MaxInt64
 )
 
-// side is the watch of one glob.
-type side struct {
+// watchSide is the watch of one glob.
+type watchSide struct {
 	glob    string
-	reports chan report // from the goroutine that reads the watch
+	reports chan sideReport // from the goroutine that reads the watch
 
-	head       *client.Event // the next event, or nil if it has not arrived
-	done       int64         // all events up to this rev were delivered
-	catchingUp bool          // in a snapshot or resync, which the next mark ends
-	asked      bool          // the other side's log was read for head
-	idle       bool          // its log had no further event, and none has arrived since
+	head         *client.Event // the next event, or nil if it has not arrived
+	deliveredRev int64         // all events up to this rev were delivered
+	catchingUp   bool          // in a snapshot or resync, which the next mark ends
+	hasAskedLog  bool          // the other side's log was read for head
+	idle         bool          // its log had no further event, and none has arrived since
 }
 
-// report is an event, an error or, if it has neither, a progress mark.
-type report struct {
+// sideReport is an event, an error or, if it has neither, a progress mark.
+type sideReport struct {
 	event *client.Event
 	err   error
 	mark  int64
@@ -123,11 +123,11 @@ type report struct {
 type resync struct{ from, to int64 }
 
 // start adds a side. Its goroutine runs until life is done.
-func (p *pair) start(ctx, life context.Context, glob string, opts []client.WatchOption) error {
-	reports := make(chan report)
-	s := &side{glob: glob, reports: reports, done: p.cfg.From - 1, catchingUp: p.cfg.Snapshot}
+func (p *watchPair) start(ctx, life context.Context, glob string, opts []client.WatchOption) error {
+	reports := make(chan sideReport)
+	s := &watchSide{glob: glob, reports: reports, deliveredRev: p.cfg.From - 1, catchingUp: p.cfg.Snapshot}
 	var pending *resync
-	send := func(r report) {
+	send := func(r sideReport) {
 		r.resync = pending
 		pending = nil
 		select {
@@ -135,7 +135,7 @@ func (p *pair) start(ctx, life context.Context, glob string, opts []client.Watch
 		case <-life.Done():
 		}
 	}
-	opts = append(slices.Clip(opts), client.Progress(func(rev int64) { send(report{mark: rev}) }))
+	opts = append(slices.Clip(opts), client.Progress(func(rev int64) { send(sideReport{mark: rev}) }))
 	if !p.cfg.NoResync {
 		opts = append(opts, client.Resynced(func(from, to int64) { pending = &resync{from, to} }))
 	}
@@ -149,26 +149,26 @@ func (p *pair) start(ctx, life context.Context, glob string, opts []client.Watch
 		defer w.Close()
 		for life.Err() == nil {
 			ev, err := w.Next(life)
-			send(report{event: &ev, err: err})
+			send(sideReport{event: &ev, err: err})
 		}
 	})
 	return nil
 }
 
-func (p *pair) Close() error {
+func (p *watchPair) Close() error {
 	p.stop()
 	p.readers.Wait()
 	return nil
 }
 
-func (p *pair) Next(ctx context.Context) (client.Event, error) {
+func (p *watchPair) Next(ctx context.Context) (client.Event, error) {
 	for {
 		s := p.first()
 		switch {
 		case s != nil && p.isDue(s):
 			return p.deliver(s), nil
-		case s != nil && !s.asked && p.other(s).done != unknownRev:
-			s.asked = true
+		case s != nil && !s.hasAskedLog && p.other(s).deliveredRev != unknownRev:
+			s.hasAskedLog = true
 			p.askLog(ctx, p.other(s), s.head.Rev)
 		default:
 			if err := p.receive(ctx); err != nil {
@@ -178,7 +178,7 @@ func (p *pair) Next(ctx context.Context) (client.Event, error) {
 	}
 }
 
-func (p *pair) other(s *side) *side {
+func (p *watchPair) other(s *watchSide) *watchSide {
 	if s == p.sides[0] {
 		return p.sides[1]
 	}
@@ -186,12 +186,12 @@ func (p *pair) other(s *side) *side {
 }
 
 // first returns the side whose head comes next among those that have arrived, or nil.
-func (p *pair) first() *side {
+func (p *watchPair) first() *watchSide {
 	file, below := p.sides[0], p.sides[1]
 	s := below
 	switch {
-	case p.inStep != nil:
-		s = p.inStep
+	case p.unfinishedSide != nil:
+		s = p.unfinishedSide
 	case file.head == nil:
 	case below.head == nil || file.catchingUp:
 		s = file
@@ -205,44 +205,44 @@ func (p *pair) first() *side {
 }
 
 // isDue reports whether the head of s, the first side, can be delivered.
-func (p *pair) isDue(s *side) bool {
+func (p *watchPair) isDue(s *watchSide) bool {
 	other := p.other(s)
-	if s == p.inStep || s.catchingUp || other.head != nil {
+	if s == p.unfinishedSide || s.catchingUp || other.head != nil {
 		return true
 	}
 	if p.eager && other.idle {
 		return true
 	}
 	if !s.head.Del && s.head.Created != 0 { // while a file exists, the other side can't change
-		return other.done >= s.head.Created
+		return other.deliveredRev >= s.head.Created
 	}
-	return other.done >= s.head.Rev
+	return other.deliveredRev >= s.head.Rev
 }
 
 // deliver removes the head of s, and returns it.
-func (p *pair) deliver(s *side) client.Event {
+func (p *watchPair) deliver(s *watchSide) client.Event {
 	ev := *s.head
 	s.head = nil
-	p.inStep = nil
+	p.unfinishedSide = nil
 	if ev.More {
-		p.inStep = s
+		p.unfinishedSide = s
 	}
 	if s.catchingUp || ev.More {
 		return ev
 	}
-	s.done = ev.Rev
+	s.deliveredRev = ev.Rev
 	if other := p.other(s); other.head != nil {
 		ev.More = other.head.Rev == ev.Rev
-		other.asked = other.asked && !ev.Del // this may have been the last event before its head
+		other.hasAskedLog = other.hasAskedLog && !ev.Del // this may have been the last event before its head
 	} else {
-		other.done = max(other.done, ev.Rev)
+		other.deliveredRev = max(other.deliveredRev, ev.Rev)
 	}
 	return ev
 }
 
 // askLog advances s towards rev without waiting for its next mark. After an error it does
 // nothing, since that mark gives the same answer.
-func (p *pair) askLog(ctx context.Context, s *side, rev int64) {
+func (p *watchPair) askLog(ctx context.Context, s *watchSide, rev int64) {
 	ctx, cancel := context.WithTimeout(ctx, askLogTimeout)
 	defer cancel()
 	now, err := commonRev(ctx, p.db, 0, p.cfg.Local)
@@ -250,28 +250,28 @@ func (p *pair) askLog(ctx context.Context, s *side, rev int64) {
 		return
 	}
 	if now < rev { // the store was restored, so no mark will reach rev, and both sides will fail or resync
-		s.done = rev
+		s.deliveredRev = rev
 		return
 	}
-	opts := []client.LogOption{client.From(s.done + 1), client.To(now), client.NoValues()}
+	opts := []client.LogOption{client.From(s.deliveredRev + 1), client.To(now), client.NoValues()}
 	if p.cfg.Local {
 		opts = append(opts, client.Local())
 	}
 	for ev, err := range p.db.Log(ctx, s.glob, opts...) {
 		if err == nil {
-			s.done = ev.Rev - 1
+			s.deliveredRev = ev.Rev - 1
 		}
 		return
 	}
-	s.done = now
+	s.deliveredRev = now
 	s.idle = true
 }
 
 // receive waits for a report of a side that has no head.
-func (p *pair) receive(ctx context.Context) error {
-	var from [2]chan report
+func (p *watchPair) receive(ctx context.Context) error {
+	var from [2]chan sideReport
 	for i, s := range p.sides {
-		if s.head == nil && (p.inStep == nil || p.inStep == s) {
+		if s.head == nil && (p.unfinishedSide == nil || p.unfinishedSide == s) {
 			from[i] = s.reports
 		}
 	}
@@ -286,12 +286,12 @@ func (p *pair) receive(ctx context.Context) error {
 }
 
 // handle processes a report of s.
-func (p *pair) handle(ctx context.Context, s *side, r report) error {
+func (p *watchPair) handle(ctx context.Context, s *watchSide, r sideReport) error {
 	if r.err != nil {
-		if p.other(s).done == endRev || !p.files.canOmit(ctx, p.db, s.glob, r.err) {
+		if p.other(s).deliveredRev == endRev || !p.files.canOmit(ctx, p.db, s.glob, r.err) {
 			return r.err
 		}
-		*s = side{glob: s.glob, done: endRev} // the caller's rule has become narrower
+		*s = watchSide{glob: s.glob, deliveredRev: endRev} // the caller's rule has become narrower
 		return nil
 	}
 	if r.resync != nil {
@@ -299,21 +299,21 @@ func (p *pair) handle(ctx context.Context, s *side, r report) error {
 	}
 	if r.event != nil {
 		s.head = r.event
-		s.asked = false
+		s.hasAskedLog = false
 		s.idle = false
 		if !s.catchingUp {
-			s.done = max(s.done, r.event.Rev-1)
+			s.deliveredRev = max(s.deliveredRev, r.event.Rev-1)
 		}
 		return nil
 	}
 	if s.catchingUp {
 		s.catchingUp = false
-		s.done = r.mark
-		p.floor = max(p.floor, r.mark)
+		s.deliveredRev = r.mark
+		p.minProgressRev = max(p.minProgressRev, r.mark)
 	}
-	s.done = max(s.done, r.mark)
+	s.deliveredRev = max(s.deliveredRev, r.mark)
 	other := p.other(s)
-	if rev := min(s.done, other.done); rev >= p.floor && !other.catchingUp {
+	if rev := min(s.deliveredRev, other.deliveredRev); rev >= p.minProgressRev && !other.catchingUp {
 		p.resyncing = false
 		if p.cfg.Progress != nil {
 			p.cfg.Progress(rev)
@@ -324,19 +324,19 @@ func (p *pair) handle(ctx context.Context, s *side, r report) error {
 
 // beginResync drops both positions, because a restore makes revs go back. If both sides resync
 // together, it reports that once.
-func (p *pair) beginResync(s *side, r *resync) {
+func (p *watchPair) beginResync(s *watchSide, r *resync) {
 	s.catchingUp = true
 	s.idle = false
-	s.done = unknownRev
-	if other := p.other(s); other.done != endRev {
-		other.done = unknownRev
+	s.deliveredRev = unknownRev
+	if other := p.other(s); other.deliveredRev != endRev {
+		other.deliveredRev = unknownRev
 		other.idle = false
 	}
 	if p.resyncing {
 		return
 	}
 	p.resyncing = true
-	p.floor = r.to
+	p.minProgressRev = r.to
 	if p.cfg.Resynced != nil {
 		p.cfg.Resynced(r.from, r.to)
 	}

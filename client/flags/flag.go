@@ -25,15 +25,15 @@ type Flag[T any] struct {
 // setting is the state that all flags with the same name and format share. So a
 // program can call a method such as Bool again instead of keeping its result.
 type setting[T any] struct {
-	cell
+	settingState
 	value atomic.Pointer[T] // nil means the default value; changed with Flags.mu held
 }
 
 // settingKey identifies a setting in Flags.settings.
 type settingKey[T any] struct{ format, name string }
 
-// cell is the part of a setting that doesn't depend on its type. Flags.mu guards it.
-type cell struct {
+// settingState is the part of a setting that doesn't depend on its type. Flags.mu guards it.
+type settingState struct {
 	name    string
 	set     func(text *string) error // applies a text from the store, or the default value if text is nil
 	rev     int64                    // rev at which the flag got its value; 0 if it never changed
@@ -46,34 +46,34 @@ type cell struct {
 // yes or no, 1 or 0. The flag has the default value while the store contains no
 // value. Like all methods that return a flag, Bool panics if the name is invalid.
 func (f *Flags) Bool(name string, defaultValue bool) *Flag[bool] {
-	return share(f, "bool", name, defaultValue, trimmed(parseBool))
+	return sharedFlag(f, "bool", name, defaultValue, trimmed(parseBool))
 }
 
 // Int returns an integer flag.
 func (f *Flags) Int(name string, defaultValue int) *Flag[int] {
-	return share(f, "int", name, defaultValue, trimmed(strconv.Atoi))
+	return sharedFlag(f, "int", name, defaultValue, trimmed(strconv.Atoi))
 }
 
 // Float returns a floating-point flag.
 func (f *Flags) Float(name string, defaultValue float64) *Flag[float64] {
-	return share(f, "float", name, defaultValue, trimmed(func(text string) (float64, error) { return strconv.ParseFloat(text, 64) }))
+	return sharedFlag(f, "float", name, defaultValue, trimmed(func(text string) (float64, error) { return strconv.ParseFloat(text, 64) }))
 }
 
 // Duration returns a flag that is a duration such as 1m30s.
 func (f *Flags) Duration(name string, defaultValue time.Duration) *Flag[time.Duration] {
-	return share(f, "duration", name, defaultValue, trimmed(time.ParseDuration))
+	return sharedFlag(f, "duration", name, defaultValue, trimmed(time.ParseDuration))
 }
 
 // String returns a string flag. Its value is the exact text in the store, without a
 // byte-order mark.
 func (f *Flags) String(name, defaultValue string) *Flag[string] {
-	return share(f, "string", name, defaultValue, func(text string) (string, error) { return text, nil })
+	return sharedFlag(f, "string", name, defaultValue, func(text string) (string, error) { return text, nil })
 }
 
 // JSON returns a flag of any type that is stored as JSON. The program must not
 // modify its value.
 func JSON[T any](f *Flags, name string, defaultValue T) *Flag[T] {
-	return share(f, "json", name, defaultValue, func(text string) (v T, err error) {
+	return sharedFlag(f, "json", name, defaultValue, func(text string) (v T, err error) {
 		if err = json.Unmarshal([]byte(text), &v); err != nil {
 			err = fmt.Errorf("not JSON of type %v: %w", reflect.TypeFor[T](), err)
 		}
@@ -90,34 +90,34 @@ func JSON[T any](f *Flags, name string, defaultValue T) *Flag[T] {
 func Define[T any](f *Flags, name string, defaultValue T, parse func(text string) (T, error)) *Flag[T] {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return &Flag[T]{f: f, defaultValue: &defaultValue, setting: add(f, name, trimmed(parse))}
+	return &Flag[T]{f: f, defaultValue: &defaultValue, setting: addSetting(f, name, trimmed(parse))}
 }
 
 func trimmed[T any](parse func(text string) (T, error)) func(text string) (T, error) {
 	return func(text string) (T, error) { return parse(strings.TrimSpace(text)) }
 }
 
-// share returns a flag that uses the existing setting with this name and format, or
+// sharedFlag returns a flag that uses the existing setting with this name and format, or
 // a new one.
-func share[T any](f *Flags, format, name string, defaultValue T, parse func(text string) (T, error)) *Flag[T] {
+func sharedFlag[T any](f *Flags, format, name string, defaultValue T, parse func(text string) (T, error)) *Flag[T] {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	key := settingKey[T]{format, name}
 	s, ok := f.settings[key].(*setting[T])
 	if !ok {
-		s = add(f, name, parse)
+		s = addSetting(f, name, parse)
 		f.settings[key] = s
 	}
 	return &Flag[T]{f: f, defaultValue: &defaultValue, setting: s}
 }
 
-// add adds a setting. The caller holds f.mu.
-func add[T any](f *Flags, name string, parse func(text string) (T, error)) *setting[T] {
+// addSetting adds a setting. The caller holds f.mu.
+func addSetting[T any](f *Flags, name string, parse func(text string) (T, error)) *setting[T] {
 	if err := owned.CheckName(name); err != nil {
 		panic(fmt.Sprintf("flags: %v", err))
 	}
 	s := &setting[T]{}
-	s.cell = cell{name: name, uses: make(map[int64]int), set: func(text *string) error {
+	s.settingState = settingState{name: name, uses: make(map[int64]int), set: func(text *string) error {
 		if text == nil {
 			s.value.Store(nil)
 			return nil
@@ -128,8 +128,8 @@ func add[T any](f *Flags, name string, parse func(text string) (T, error)) *sett
 		}
 		return err
 	}}
-	f.cells = append(f.cells, &s.cell)
-	f.update(&s.cell)
+	f.states = append(f.states, &s.settingState)
+	f.update(&s.settingState)
 	sleep.Wake(f.reportDue)
 	return s
 }
@@ -165,13 +165,13 @@ func (fl *Flag[T]) current() T {
 func (fl *Flag[T]) Do(ctx context.Context, fn func(ctx context.Context, value T) error) error {
 	// Load the link before the value. If the link is still valid afterwards, the
 	// program was connected when it read the value.
-	l := fl.f.link.Load()
+	l := fl.f.conn.Load()
 	fl.f.mu.Lock()
 	value := fl.current()
 	rev := fl.rev
 	fl.uses[rev]++
 	fl.f.mu.Unlock()
-	defer fl.f.finishUse(&fl.cell, rev)
+	defer fl.f.finishUse(&fl.settingState, rev)
 	if fl.cutOff == nil {
 		return fn(ctx, value)
 	}
@@ -185,7 +185,7 @@ func (fl *Flag[T]) Do(ctx context.Context, fn func(ctx context.Context, value T)
 }
 
 // finishUse records that a Do call has returned.
-func (f *Flags) finishUse(c *cell, rev int64) {
+func (f *Flags) finishUse(c *settingState, rev int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	c.uses[rev]--
@@ -198,7 +198,7 @@ func (f *Flags) finishUse(c *cell, rev int64) {
 }
 
 // update sets the value of a flag from f.texts. The caller holds f.mu.
-func (f *Flags) update(c *cell) {
+func (f *Flags) update(c *settingState) {
 	t, there := f.texts[c.name]
 	switch {
 	case !there && c.textRev != 0:

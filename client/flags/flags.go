@@ -15,14 +15,14 @@ import (
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/internal/sys/cachefile"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // ErrBadName means that the name is not valid for a flag or a group. A valid name
 // has no slash and none of the characters *?[]{}\.
-var ErrBadName = line.ErrBadName
+var ErrBadName = lockqueue.ErrBadName
 
 // Dir contains one file for each flag.
 const Dir = "/flag"
@@ -66,32 +66,32 @@ type Flags struct {
 
 	stop context.CancelFunc
 	wg   sync.WaitGroup // for run and its helpers
-	// link is the current connection to the store, or nil.
-	link atomic.Pointer[link]
+	// conn is the current connection to the store, or nil.
+	conn atomic.Pointer[connection]
 	// reportDue wakes sendReports.
 	reportDue chan struct{}
 
-	mu    sync.Mutex // guards the fields below and all cells
-	rev   int64      // all changes up to this rev were seen
-	texts map[string]text
-	known bool  // texts were read from the store or the local copy
-	err   error // permanent error of the store, or nil
-	cells []*cell
+	mu     sync.Mutex // guards the fields below and all cells
+	rev    int64      // all changes up to this rev were seen
+	texts  map[string]storedText
+	known  bool  // texts were read from the store or the local copy
+	err    error // permanent error of the store, or nil
+	states []*settingState
 	// settings holds the settings that flags share, by settingKey.
 	settings map[any]any
 	changed  sleep.Broadcast // notified after each change
 }
 
-// text is the value of a flag in the store.
-type text struct {
+// storedText is the value of a flag in the store.
+type storedText struct {
 	text string
 	rev  int64
 }
 
-// link is a span of a session. During this span, callers of Await wait until the
+// connection is a span of a session. During this span, callers of Await wait until the
 // program has seen their change.
-type link struct {
-	life *session.Life
+type connection struct {
+	gen  *session.Generation
 	span context.Context
 }
 
@@ -160,9 +160,9 @@ func (f *Flags) Close() error {
 
 // Connected reports whether the program is connected to the store. While it is,
 // callers of Await wait until the program has seen their change.
-func (f *Flags) Connected() bool { return f.link.Load().valid() }
+func (f *Flags) Connected() bool { return f.conn.Load().valid() }
 
-func (l *link) valid() bool { return l != nil && l.life.Safe(l.span) }
+func (c *connection) valid() bool { return c != nil && c.gen.InSpan(c.span) }
 
 // Changed returns a channel that is closed at the next change of any flag or of
 // Connected. Call it before Get, so that you don't miss a change.
@@ -253,11 +253,11 @@ func (f *Flags) follow(ctx context.Context, file *owned.File) {
 			f.use(v, nil)
 			continue
 		}
-		span, err := file.Life().Span(ctx)
+		span, err := file.Generation().Span(ctx)
 		if err != nil {
 			return
 		}
-		l := &link{file.Life(), span}
+		l := &connection{file.Generation(), span}
 		f.use(v, l)
 		connected, cancel := context.WithCancel(ctx)
 		stop = cancel
@@ -268,15 +268,15 @@ func (f *Flags) follow(ctx context.Context, file *owned.File) {
 
 // use applies and saves the flags in v. Unless l is nil, it becomes the link at the same time, so
 // that Connected is true when Open returns.
-func (f *Flags) use(v client.View, l *link) {
-	texts := make(map[string]text, len(v.Files))
+func (f *Flags) use(v client.View, l *connection) {
+	texts := make(map[string]storedText, len(v.Files))
 	for _, file := range v.Files {
-		texts[file.Path[len(Dir)+1:]] = text{string(file.Value), file.Rev}
+		texts[file.Path[len(Dir)+1:]] = storedText{string(file.Value), file.Rev}
 	}
 	f.mu.Lock()
 	f.apply(v.Rev, texts)
 	if l != nil {
-		f.setLink(l)
+		f.setConnection(l)
 	}
 	f.mu.Unlock()
 	f.saveSnapshot(v.Rev, texts)
@@ -284,11 +284,11 @@ func (f *Flags) use(v client.View, l *link) {
 
 // connect keeps f.link up to date until ctx is done. l is the first link; each new
 // span of the session gets a new link.
-func (f *Flags) connect(ctx context.Context, l *link) {
-	join := func(l *link) {
+func (f *Flags) connect(ctx context.Context, l *connection) {
+	join := func(l *connection) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.setLink(l)
+		f.setConnection(l)
 	}
 	defer join(nil)
 	for {
@@ -298,30 +298,30 @@ func (f *Flags) connect(ctx context.Context, l *link) {
 		case <-ctx.Done():
 			return
 		}
-		span, err := l.life.Span(ctx)
+		span, err := l.gen.Span(ctx)
 		if err != nil {
 			return
 		}
-		l = &link{l.life, span}
+		l = &connection{l.gen, span}
 		join(l)
 	}
 }
 
-// setLink replaces the link, which may change the values of flags with WhenCutOff.
+// setConnection replaces the link, which may change the values of flags with WhenCutOff.
 // The caller holds f.mu.
-func (f *Flags) setLink(l *link) {
-	f.link.Store(l)
+func (f *Flags) setConnection(l *connection) {
+	f.conn.Store(l)
 	f.changed.Notify()
 }
 
 // apply replaces the current texts and updates all flags. The caller holds f.mu.
-func (f *Flags) apply(rev int64, texts map[string]text) {
+func (f *Flags) apply(rev int64, texts map[string]storedText) {
 	news := !f.known || !maps.Equal(texts, f.texts)
 	f.rev = rev
 	f.texts = texts
 	f.known = true
 	f.err = nil
-	for _, c := range f.cells {
+	for _, c := range f.states {
 		f.update(c)
 	}
 	if news {

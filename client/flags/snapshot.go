@@ -37,9 +37,9 @@ func (f *Flags) loadSnapshot() bool {
 	switch {
 	case f.known:
 	case err == nil:
-		texts := make(map[string]text)
+		texts := make(map[string]storedText)
 		for name, t := range s.Flags {
-			texts[name] = text{string(t.Text), t.Rev}
+			texts[name] = storedText{string(t.Text), t.Rev}
 		}
 		f.apply(s.Rev, texts)
 	case !errors.Is(err, fs.ErrNotExist):
@@ -49,7 +49,7 @@ func (f *Flags) loadSnapshot() bool {
 }
 
 // saveSnapshot writes the local copy. If that fails, it only logs the error.
-func (f *Flags) saveSnapshot(rev int64, texts map[string]text) {
+func (f *Flags) saveSnapshot(rev int64, texts map[string]storedText) {
 	s := snapshot{cachefile.Header{Saved: time.Now()}, snapshotVersion, rev, make(map[string]snapshotText)}
 	for name, t := range texts {
 		s.Flags[name] = snapshotText{[]byte(t.text), t.rev}

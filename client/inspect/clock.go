@@ -27,7 +27,7 @@ const (
 // session seems silent, and no other one shows that the clocks agree, Read waits until a live
 // session would have sent its next heartbeat. It then calls read again, with the clock of the
 // heartbeats. The wait takes at most half of the time that ctx has left.
-func Read[T any](ctx context.Context, st Store, read func(*Moment) (T, error)) (result T, err error) {
+func Read[T any](ctx context.Context, st Store, read func(*PinnedStore) (T, error)) (result T, err error) {
 	m, err := At(ctx, st, 0, time.Now())
 	if err != nil {
 		return result, err
@@ -49,10 +49,10 @@ func Read[T any](ctx context.Context, st Store, read func(*Moment) (T, error)) (
 }
 
 // suspects returns the sessions that were used, and whose state depends on a clock that may be wrong.
-func (m *Moment) suspects() (list []*sessionFile) {
+func (ps *PinnedStore) suspects() (list []*sessionFile) {
 	var anyFresh, anyAhead bool
 	now := time.Now()
-	for _, s := range m.sessions {
+	for _, s := range ps.sessions {
 		if s.record == nil || s.record.Kept() {
 			continue
 		}
@@ -60,7 +60,7 @@ func (m *Moment) suspects() (list []*sessionFile) {
 		case age < -clockSkew:
 			anyAhead = true
 			list = append(list, s)
-		case s.isSilentAt(m.now):
+		case s.isSilentAt(ps.now):
 			list = append(list, s)
 		case age < timing.Of(s.record.TTL()).Gap:
 			anyFresh = true

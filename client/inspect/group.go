@@ -51,16 +51,16 @@ type Group struct {
 	// NoConf reports that the settings of the group were deleted.
 	NoConf bool `json:"no_conf,omitempty"`
 	// Waiting lists running agents that have not joined the group.
-	Waiting  []Waiting `json:"waiting,omitempty"`
-	Cmd      *Command  `json:"cmd,omitempty"`
-	Problems []string  `json:"problems,omitempty"`
+	Waiting  []WaitingAgent `json:"waiting,omitempty"`
+	Cmd      *Command       `json:"cmd,omitempty"`
+	Problems []string       `json:"problems,omitempty"`
 
 	sync    int             // the group's setting
 	history []failover.Hist // oldest first
 }
 
-// Waiting is an agent that has not joined its group, and the reason.
-type Waiting struct {
+// WaitingAgent is an agent that has not joined its group, and the reason.
+type WaitingAgent struct {
 	Node string `json:"node"`
 	Why  string `json:"why"`
 }
@@ -132,7 +132,7 @@ func NewGroup(v *failover.View, agents Owners) *Group {
 	}
 	for _, n := range v.Waiting {
 		if !agents[n.Session].Dead {
-			g.Waiting = append(g.Waiting, Waiting{Node: n.Name, Why: n.Stat.Note})
+			g.Waiting = append(g.Waiting, WaitingAgent{Node: n.Name, Why: n.Stat.Note})
 		}
 	}
 	if v.Cmd != nil {
@@ -343,8 +343,8 @@ func (g *Group) Lines() []string {
 	return lines
 }
 
-// Row is a server as people see it. It omits the last report of a dead agent.
-type Row struct {
+// ServerRow is a server as people see it. It omits the last report of a dead agent.
+type ServerRow struct {
 	Node  string   `json:"node"`
 	Addr  string   `json:"addr"`
 	Known bool     `json:"known"` // an agent reports on it
@@ -356,8 +356,8 @@ type Row struct {
 }
 
 // Row returns the row of a server.
-func (g *Group) Row(j *Server) Row {
-	r := Row{Node: j.Node, Addr: j.Addr, Known: j.Alive || j.waiting, Role: roleUnknown}
+func (g *Group) Row(j *Server) ServerRow {
+	r := ServerRow{Node: j.Node, Addr: j.Addr, Known: j.Alive || j.waiting, Role: roleUnknown}
 	r.Leads = j.Master && j.Alive && j.Role != failover.RoleDown
 	r.Notes = slices.DeleteFunc(slices.Clone(j.Notes), func(note string) bool { return len(g.noteNodes(note)) > 1 })
 	if r.Known {

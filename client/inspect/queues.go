@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
@@ -30,11 +30,13 @@ type Queue struct {
 }
 
 // Queues returns the queues that have jobs, sorted by name.
-func (m *Moment) Queues(ctx context.Context) ([]Queue, error) { return m.queuesWith(ctx, "*", "*") }
+func (ps *PinnedStore) Queues(ctx context.Context) ([]Queue, error) {
+	return ps.queuesWith(ctx, "*", "*")
+}
 
 // Queue returns one queue, which may have no jobs.
-func (m *Moment) Queue(ctx context.Context, name string) (Queue, error) {
-	list, err := m.queuesWith(ctx, name, "*")
+func (ps *PinnedStore) Queue(ctx context.Context, name string) (Queue, error) {
+	list, err := ps.queuesWith(ctx, name, "*")
 	if err != nil {
 		return Queue{}, err
 	}
@@ -42,15 +44,15 @@ func (m *Moment) Queue(ctx context.Context, name string) (Queue, error) {
 	if len(list) > 0 {
 		q = list[0]
 	}
-	workers, _, err := line.ReadOrder(ctx, m, queueLocks+name)
+	workers, _, err := lockqueue.ReadOrder(ctx, ps, queueLocks+name)
 	q.Workers = len(workers.Entries)
 	return q, err
 }
 
 // queuesWith is like Queues, but sees only the jobs whose queue and state match two patterns. After
 // an error, it returns what it has counted so far.
-func (m *Moment) queuesWith(ctx context.Context, name, state string) (list []Queue, err error) {
-	for f, err := range m.Walk(ctx, livestate.JobDir(name, state)+"/*", client.NoValues()) {
+func (ps *PinnedStore) queuesWith(ctx context.Context, name, state string) (list []Queue, err error) {
+	for f, err := range ps.Walk(ctx, livestate.JobDir(name, state)+"/*", client.NoValues()) {
 		if err != nil {
 			return list, err
 		}
@@ -73,7 +75,7 @@ func (m *Moment) queuesWith(ctx context.Context, name, state string) (list []Que
 		if q.lastBuried == "" {
 			continue
 		}
-		f, err := m.Get(ctx, q.lastBuried)
+		f, err := ps.Get(ctx, q.lastBuried)
 		if err != nil {
 			return list, err
 		}
@@ -83,8 +85,8 @@ func (m *Moment) queuesWith(ctx context.Context, name, state string) (list []Que
 	return list, nil
 }
 
-func (m *Moment) queueProblems(ctx context.Context) (found []Problem, err error) {
-	queues, err := m.queuesWith(ctx, "*", livestate.Buried)
+func (ps *PinnedStore) queueProblems(ctx context.Context) (found []Problem, err error) {
+	queues, err := ps.queuesWith(ctx, "*", livestate.Buried)
 	for _, q := range queues {
 		n := q.Jobs[livestate.Buried]
 		found = append(found, Problem{

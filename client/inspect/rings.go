@@ -37,8 +37,8 @@ type Member struct {
 }
 
 // Rings returns the rings, sorted by name.
-func (m *Moment) Rings(ctx context.Context) (list []Ring, err error) {
-	for f, err := range m.Walk(ctx, ring.Dir+"/*") {
+func (ps *PinnedStore) Rings(ctx context.Context) (list []Ring, err error) {
+	for f, err := range ps.Walk(ctx, ring.Dir+"/*") {
 		if err != nil {
 			return nil, err
 		}
@@ -61,8 +61,8 @@ func (r *Ring) fill(f *ring.File) {
 	}
 }
 
-func (m *Moment) ringProblems(ctx context.Context) (found []Problem, err error) {
-	rings, err := m.Rings(ctx)
+func (ps *PinnedStore) ringProblems(ctx context.Context) (found []Problem, err error) {
+	rings, err := ps.Rings(ctx)
 	for _, r := range rings {
 		if r.Error != "" {
 			found = append(found, Problem{

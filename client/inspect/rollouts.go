@@ -13,12 +13,12 @@ import (
 
 // Rollout returns the instances of 'doozer exec' that use the directory dir or one below it, or all
 // if dir is empty. The history has no reports of instances, so a past Moment has none.
-func (m *Moment) Rollout(ctx context.Context, dir string) (rollout.Status, error) {
-	return rollout.Read(ctx, m, dir, m.now)
+func (ps *PinnedStore) Rollout(ctx context.Context, dir string) (rollout.Status, error) {
+	return rollout.Read(ctx, ps, dir, ps.now)
 }
 
-func (m *Moment) rolloutProblems(ctx context.Context) ([]Problem, error) {
-	s, err := m.Rollout(ctx, "")
+func (ps *PinnedStore) rolloutProblems(ctx context.Context) ([]Problem, error) {
+	s, err := ps.Rollout(ctx, "")
 	if err == nil && s.Unchecked > 0 {
 		err = fmt.Errorf("the directories of %s: %w", count(s.Unchecked, "instance"), client.ErrDenied)
 	}

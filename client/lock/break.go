@@ -8,7 +8,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 )
 
 // ErrNotKept means that the lock's session is not kept. Such a lock is released
@@ -22,10 +22,10 @@ var ErrNotKept = errors.New("the lock's session is not kept, so it expires by it
 // Break ends the holder's session too, unless the entry was written by another identity.
 // It also deletes an entry whose name has no valid session id, since that never expires either.
 func Break(ctx context.Context, st session.Store, name string, token int64) error {
-	if !line.ValidName(name) {
+	if !lockqueue.ValidName(name) {
 		return fmt.Errorf("lock %s: %w", name, ErrBadName)
 	}
-	lines, err := line.All(ctx, st, name)
+	lines, err := lockqueue.ReadAll(ctx, st, name)
 	if err != nil {
 		return fmt.Errorf("lock %s: %w", name, err)
 	}
@@ -42,7 +42,7 @@ func Break(ctx context.Context, st session.Store, name string, token int64) erro
 	return fmt.Errorf("lock %s: %w", name, fmt.Errorf("%w: no queue entry has fencing token %d", client.ErrNotExist, token))
 }
 
-func breakEntry(ctx context.Context, st session.Store, e line.Entry) error {
+func breakEntry(ctx context.Context, st session.Store, e lockqueue.Entry) error {
 	t := recipe.Delete(e.Path, e.Rev)
 	t.Message = "broken by hand"
 	if e.Session != "" {
@@ -53,13 +53,13 @@ func breakEntry(ctx context.Context, st session.Store, e line.Entry) error {
 	if _, err := st.Txn(ctx, t); err != nil {
 		return err
 	}
-	_ = line.Tidy(ctx, st, e.Name()) // the lock is released, and a sweep tries again
+	_ = lockqueue.Tidy(ctx, st, e.Name()) // the lock is released, and a sweep tries again
 	return nil
 }
 
 // endKeptSession adds the deletion of an entry's session to t, if one identity has written both.
 // The name of an entry doesn't prove that, and the session may hold other locks.
-func endKeptSession(ctx context.Context, st session.Store, e line.Entry, t *client.Txn) error {
+func endKeptSession(ctx context.Context, st session.Store, e lockqueue.Entry, t *client.Txn) error {
 	f, err := st.Get(ctx, session.PathOf(e.Session))
 	if errors.Is(err, client.ErrNotExist) {
 		return nil

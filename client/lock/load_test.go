@@ -37,7 +37,7 @@ func TestGivingUpCausesNoReads(t *testing.T) {
 	}{
 		{"mutex", 1, direct},
 		{"semaphore", 2, direct},
-		{"semaphore without Await", 2, func(st session.Store) session.Store { return withoutWaiting{st} }},
+		{"semaphore without Await", 2, func(st session.Store) session.Store { return noAwaitStore{st} }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {

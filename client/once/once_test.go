@@ -19,8 +19,8 @@ import (
 
 const ttl = sessiontest.TTL
 
-// runs records the calls to fn: which program ran it, and after how many minutes.
-type runs struct {
+// runLog records the calls to fn: which program ran it, and after how many minutes.
+type runLog struct {
 	mu       sync.Mutex
 	began    time.Time
 	list     []string
@@ -30,7 +30,7 @@ type runs struct {
 	err      error
 }
 
-func (r *runs) start(t *testing.T, p *sessiontest.Program, name string, period time.Duration) (stop func()) {
+func (r *runLog) start(t *testing.T, p *sessiontest.Program, name string, period time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
@@ -63,7 +63,7 @@ func (r *runs) start(t *testing.T, p *sessiontest.Program, name string, period t
 	return func() { cancel(); <-done }
 }
 
-func (r *runs) expect(t *testing.T, want string) {
+func (r *runLog) expect(t *testing.T, want string) {
 	t.Helper()
 	synctest.Wait()
 	r.mu.Lock()
@@ -78,7 +78,7 @@ func (r *runs) expect(t *testing.T, want string) {
 // both have been stopped for several hours, fn runs only once for all missed hours.
 func TestEvery(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		r := &runs{began: time.Now(), duration: time.Second, err: errors.New("no paper")}
+		r := &runLog{began: time.Now(), duration: time.Second, err: errors.New("no paper")}
 		a, b := sessiontest.Start(t, st), sessiontest.Start(t, st)
 		stopA := r.start(t, a, "a", time.Hour)
 		stopB := r.start(t, b, "b", time.Hour)
@@ -102,7 +102,7 @@ func TestEvery(t *testing.T) {
 // not repeated.
 func TestEveryDeath(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		r := &runs{began: time.Now(), duration: 10 * time.Minute}
+		r := &runLog{began: time.Now(), duration: 10 * time.Minute}
 		a, b := sessiontest.Start(t, st), sessiontest.Start(t, st)
 		defer r.start(t, a, "a", time.Hour)()
 		defer r.start(t, b, "b", time.Hour)()
@@ -122,7 +122,7 @@ func TestEveryDeath(t *testing.T) {
 }
 
 // job starts a program that runs a job, and records its attempts in list.
-func (r *runs) job(t *testing.T, st *fakestore.Store, name string, j Job) (stop func()) {
+func (r *runLog) job(t *testing.T, st *fakestore.Store, name string, j Job) (stop func()) {
 	p := sessiontest.Start(t, st)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
@@ -148,7 +148,7 @@ func (r *runs) job(t *testing.T, st *fakestore.Store, name string, j Job) (stop 
 // last attempt, the next run is due on schedule.
 func TestTries(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		r := &runs{began: time.Now(), err: errors.New("no paper")}
+		r := &runLog{began: time.Now(), err: errors.New("no paper")}
 		hourly, err := Period(time.Hour)
 		var log []string // one program at a time leads and logs
 		j := Job{Schedule: schedule(t, hourly, err), Tries: 3, Retry: 5 * time.Minute, Log: func(text string) { log = append(log, text) }}
@@ -175,7 +175,7 @@ func TestTries(t *testing.T) {
 // Now runs a job immediately, and does not change its schedule.
 func TestNow(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		r := &runs{began: time.Now()}
+		r := &runLog{began: time.Now()}
 		daily, err := At("02:30", time.UTC)
 		j := Job{Schedule: schedule(t, daily, err)}
 		if _, err := Now(t.Context(), st.Client(), "x"); !errors.Is(err, ErrNoProgram) {
@@ -199,7 +199,7 @@ func TestNowAtStart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := &runs{began: time.Now()}
+		r := &runLog{began: time.Now()}
 		daily, err := At("02:30", time.UTC)
 		defer r.job(t, st, "a", Job{Schedule: schedule(t, daily, err)})()
 		time.AfterFunc(time.Second, func() { first.Resign(t.Context()) })
@@ -214,7 +214,7 @@ func TestNowAtStart(t *testing.T) {
 // programs restart more often.
 func TestOldFile(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		r := &runs{began: time.Now()}
+		r := &runLog{began: time.Now()}
 		hourly, err := Period(time.Hour)
 		j := Job{Schedule: schedule(t, hourly, err)}
 		st.Set("/once/x", r.began.Add(-20*time.Minute).UTC().Format(`{"v":1,"due":"2006-01-02T15:04:05Z","took_ms":5,"host":"old"}`))
@@ -242,7 +242,7 @@ func TestClockBehind(t *testing.T) {
 		{500_000 * time.Hour, "a80#1"}, // it stays wrong, but an hour has passed since the request
 	} {
 		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-			r := &runs{began: time.Now()}
+			r := &runLog{began: time.Now()}
 			st.Stamp(func() time.Time { return time.Now().Add(c.behind) })
 			st.Set("/once/x", fmt.Sprintf(`{"v":1,"due":%q}`, r.began.Add(c.behind).Format(time.RFC3339)))
 			defer r.job(t, st, "a", Job{Schedule: period(time.Hour)})()
@@ -263,7 +263,7 @@ func TestClockBehind(t *testing.T) {
 // All clocks were ahead during the last run, and the store's time never goes back.
 func TestRestartsDoNotProlongWaitForClock(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		r := &runs{began: time.Now()}
+		r := &runLog{began: time.Now()}
 		st.Stamp(func() time.Time { return r.began.AddDate(100, 0, 0) })
 		st.Set("/once/x", `{"v":1,"due":"2099-01-02T15:04:05Z"}`)
 		for range 5 {

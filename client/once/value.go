@@ -28,7 +28,7 @@ import (
 // content.
 func Value(ctx context.Context, s *session.Session, path string, maxAge time.Duration,
 	fn func(ctx context.Context) ([]byte, error)) ([]byte, error) {
-	v := &value{s: s, path: path, maxAge: maxAge, fn: fn}
+	v := &cachedValue{s: s, path: path, maxAge: maxAge, fn: fn}
 	got, err := v.get(ctx)
 	if err != nil {
 		return got, fmt.Errorf("value %s: %w", path, err)
@@ -36,8 +36,8 @@ func Value(ctx context.Context, s *session.Session, path string, maxAge time.Dur
 	return got, nil
 }
 
-// value holds the parameters of one call to Value.
-type value struct {
+// cachedValue holds the parameters of one call to Value.
+type cachedValue struct {
 	s      *session.Session
 	path   string
 	maxAge time.Duration
@@ -46,7 +46,7 @@ type value struct {
 
 // read returns the file and whether it is fresh. If the file doesn't exist, its Rev
 // is 0.
-func (v *value) read(ctx context.Context) (f client.File, fresh bool, err error) {
+func (v *cachedValue) read(ctx context.Context) (f client.File, fresh bool, err error) {
 	f, err = v.s.Store().Get(ctx, v.path)
 	if errors.Is(err, client.ErrNotExist) {
 		return client.File{}, false, nil
@@ -54,7 +54,7 @@ func (v *value) read(ctx context.Context) (f client.File, fresh bool, err error)
 	return f, err == nil && time.Since(f.Time) <= v.maxAge, err
 }
 
-func (v *value) get(ctx context.Context) ([]byte, error) {
+func (v *cachedValue) get(ctx context.Context) ([]byte, error) {
 	old, fresh, err := v.read(ctx)
 	if err != nil || fresh {
 		return old.Value, err
@@ -65,10 +65,10 @@ func (v *value) get(ctx context.Context) ([]byte, error) {
 	name := "once/value/" + hex.EncodeToString(sum[:8])
 	acquire := lock.Acquire
 	if old.Rev != 0 {
-		if v.s.Recall(name) == busy {
+		if v.s.Recall(name) == computing {
 			return old.Value, nil
 		}
-		v.s.Remember(name, busy)
+		v.s.Remember(name, computing)
 		defer v.s.Remember(name, nil)
 		acquire = lock.Try
 	}
@@ -83,13 +83,13 @@ func (v *value) get(ctx context.Context) ([]byte, error) {
 	return v.compute(ctx, lk)
 }
 
-// busy is the value that a session remembers while one of its callers computes the
+// computing is the value that a session remembers while one of its callers computes the
 // content.
-const busy = "busy"
+const computing = "busy"
 
 // compute calls fn under the lock, unless another program has updated the file in
 // the meantime.
-func (v *value) compute(ctx context.Context, lk *lock.Lock) ([]byte, error) {
+func (v *cachedValue) compute(ctx context.Context, lk *lock.Lock) ([]byte, error) {
 	old, fresh, err := v.read(ctx)
 	if err != nil || fresh {
 		return old.Value, err

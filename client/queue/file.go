@@ -45,12 +45,12 @@ type Message struct {
 	// size is the length of the file's path and content together.
 	size int
 	// limits apply to a reserved job whose worker dies or is too slow.
-	limits limits
+	limits retryLimits
 }
 
-// limits are the parameters of Queue.BuryAfter. Zero values mean no limit and no
+// retryLimits are the parameters of Queue.BuryAfter. Zero values mean no limit and no
 // pause.
-type limits struct {
+type retryLimits struct {
 	tries int
 	pause time.Duration
 }
@@ -96,9 +96,9 @@ func (m Message) write(path string) client.Op {
 	return client.SetOp(path, j.Encode())
 }
 
-// withRoom calls write with a job that has its full size. If the store has no room for
+// writePadded calls write with a job that has its full size. If the store has no room for
 // that, it calls write again with the current size.
-func (q *Queue) withRoom(m Message, write func(Message) error) error {
+func (q *Queue) writePadded(m Message, write func(Message) error) error {
 	if full := q.fullSize(&m); full > max(m.size, smallFile) {
 		grown := m
 		grown.size = full
@@ -119,7 +119,7 @@ func parse(f client.File) Message {
 		m.TTR = max(time.Duration(h.TTRms)*time.Millisecond, MinTTR)
 		m.delay = time.Duration(h.DelayMs) * time.Millisecond
 		m.Reason = h.Reason
-		m.limits = limits{h.MaxTries, time.Duration(h.PauseMs) * time.Millisecond}
+		m.limits = retryLimits{h.MaxTries, time.Duration(h.PauseMs) * time.Millisecond}
 	}
 	_, _, m.ID = livestate.SplitJobPath(f.Path)
 	return m
@@ -130,7 +130,7 @@ func (m Message) failed(reason string) (Message, State) {
 	reason = reason[:min(len(reason), maxReason)]
 	l := m.limits
 	m.Reason = strings.ToValidUTF8(reason, "?")
-	m.limits = limits{}
+	m.limits = retryLimits{}
 	m.delay = 0
 	switch {
 	case l.tries > 0 && m.Tries >= l.tries:

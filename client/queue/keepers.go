@@ -15,10 +15,10 @@ import (
 // pauses for longer may pay a few writes for a new keeper.
 const keeperIdle = 15 * time.Second
 
-// keepers starts and ends the keepers of one session. A keeper runs while the session waits
+// keeperSet starts and ends the keepers of one session. A keeper runs while the session waits
 // for jobs of its queue, and then for as long as the queue has reserved or delayed jobs. It
 // must stay for those, because the next keeper would count their time to run from the start.
-type keepers struct {
+type keeperSet struct {
 	mu      sync.Mutex
 	byQueue map[string]*keeper // guarded by mu
 }
@@ -35,7 +35,7 @@ type keeper struct {
 
 // useKeeper makes s run a keeper for q, at least until release is called.
 func (q *Queue) useKeeper(s *session.Session) (denied <-chan error, release func()) {
-	ks := s.Value("queue keepers", func() any { return &keepers{byQueue: make(map[string]*keeper)} }).(*keepers)
+	ks := s.Value("queue keepers", func() any { return &keeperSet{byQueue: make(map[string]*keeper)} }).(*keeperSet)
 	ks.mu.Lock()
 	defer ks.mu.Unlock()
 	k := ks.byQueue[q.name]
@@ -59,7 +59,7 @@ func (q *Queue) useKeeper(s *session.Session) (denied <-chan error, release func
 }
 
 // awaitIdle waits until k is no longer needed, and removes it. It returns early if ctx is done.
-func (ks *keepers) awaitIdle(ctx context.Context, q *Queue, k *keeper) {
+func (ks *keeperSet) awaitIdle(ctx context.Context, q *Queue, k *keeper) {
 	for sleep.For(ctx, keeperIdle) == nil {
 		since := time.Now().Add(-keeperIdle)
 		ks.mu.Lock()

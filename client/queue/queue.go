@@ -13,7 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
@@ -37,7 +37,7 @@ const (
 var (
 	// ErrBadName means that the name is not valid for a queue. A valid name has no
 	// slash and none of the characters *?[]{}\.
-	ErrBadName = line.ErrBadName
+	ErrBadName = lockqueue.ErrBadName
 	// ErrBadJob means that an option of Put is out of range or the body is too
 	// long.
 	ErrBadJob = errors.New("bad job")
@@ -50,7 +50,7 @@ var (
 type Queue struct {
 	st     session.Store
 	name   string
-	limits limits
+	limits retryLimits
 }
 
 // Open returns the queue with the given name. It makes no request, because a queue
@@ -70,7 +70,7 @@ func Open(st session.Store, name string) (*Queue, error) {
 // Without BuryAfter, a job that kills its workers is tried forever.
 func (q *Queue) BuryAfter(tries int, pause time.Duration) *Queue {
 	limited := *q
-	limited.limits = limits{tries, pause}
+	limited.limits = retryLimits{tries, pause}
 	return &limited
 }
 
@@ -117,14 +117,14 @@ func (o *options) check(body []byte) error {
 	return nil
 }
 
-// random returns a suffix that makes a name unique.
-func random() string { return rand.Text()[:8] }
+// randomSuffix returns a suffix that makes a name unique.
+func randomSuffix() string { return rand.Text()[:8] }
 
-// ordered formats a rev so that strings sort in the order of the revs. After the
+// sortableRev formats a rev so that strings sort in the order of the revs. After the
 // store was restored from a backup, revs have more digits: 14, and 15 from November
 // 2027 on. Revs with more than 14 digits get a letter as a prefix, because letters
 // sort after digits.
-func ordered(rev int64) string {
+func sortableRev(rev int64) string {
 	s := fmt.Sprintf("%012d", rev)
 	if longer := len(s) - 14; longer > 0 {
 		s = string(rune('a'+longer-1)) + s
@@ -146,7 +146,7 @@ func (q *Queue) Put(ctx context.Context, body []byte, opts ...Option) (id string
 	if err != nil {
 		return "", q.wrap(err)
 	}
-	id = fmt.Sprintf("%04d-%s-%s", o.priority, ordered(rev), random())
+	id = fmt.Sprintf("%04d-%s-%s", o.priority, sortableRev(rev), randomSuffix())
 	state := Ready
 	if o.delay > 0 {
 		state = Delayed
@@ -183,7 +183,7 @@ func (q *Queue) Peek(ctx context.Context, s State) (Message, error) {
 // move changes the state of a job, on condition that the job has not changed since
 // it was read.
 func (q *Queue) move(ctx context.Context, m *Message, to State) error {
-	return q.withRoom(*m, func(m Message) error {
+	return q.writePadded(*m, func(m Message) error {
 		_, err := q.st.Txn(ctx, client.Txn{
 			If: []client.Cond{client.Unchanged(m.Path, m.rev)},
 			Do: []client.Op{client.DelOp(m.Path), m.write(q.path(to, m.ID))},
@@ -209,7 +209,7 @@ func (q *Queue) Stats(ctx context.Context) (Stats, error) {
 	var s Stats
 	for dir, n := range map[string]*int{
 		q.dir(Ready): &s.Ready, q.dir(Reserved): &s.Reserved, q.dir(Delayed): &s.Delayed, q.dir(Buried): &s.Buried,
-		line.Root + "/" + q.lockName() + "/e": &s.Waiting,
+		lockqueue.Root + "/" + q.lockName() + "/e": &s.Waiting,
 	} {
 		for _, err := range q.st.Walk(ctx, dir+"/*", client.NoValues(), client.AtRev(rev)) {
 			if err != nil {

@@ -227,7 +227,7 @@ func TestOrdered(t *testing.T) {
 		1, 999, 123456789, 51_432_600_000_012, 99_999_900_000_012, 100_000_000_000_012,
 		999_999_900_000_012, 1_000_000_000_000_000, math.MaxInt64,
 	} {
-		if s := ordered(rev); s <= last {
+		if s := sortableRev(rev); s <= last {
 			t.Errorf("%d is %q, after %q", rev, s, last)
 		} else {
 			last = s

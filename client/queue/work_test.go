@@ -100,10 +100,10 @@ func TestWorkAfterClose(t *testing.T) {
 	})
 }
 
-// withoutKeeper is a client that may not hold the lock of the keeper.
-type withoutKeeper struct{ *fakestore.Client }
+// keeperDeniedClient is a client that may not hold the lock of the keeper.
+type keeperDeniedClient struct{ *fakestore.Client }
 
-func (c withoutKeeper) Txn(ctx context.Context, t client.Txn) (int64, error) {
+func (c keeperDeniedClient) Txn(ctx context.Context, t client.Txn) (int64, error) {
 	for _, op := range t.Do {
 		if strings.Contains(op.Path, "/keeper/") {
 			return 0, &client.OpError{Op: "txn", Path: op.Path, Err: client.ErrDenied}
@@ -116,7 +116,7 @@ func (c withoutKeeper) Txn(ctx context.Context, t client.Txn) (int64, error) {
 // them forever.
 func TestKeeperIsDenied(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		c := withoutKeeper{st.Client()}
+		c := keeperDeniedClient{st.Client()}
 		s, err := session.Open(t.Context(), c)
 		if err != nil {
 			t.Fatal(err)

@@ -36,74 +36,74 @@ const (
 	pollInterval = 200 * time.Millisecond
 )
 
-// Ready describes a cluster in which any one voter may be stopped.
-type Ready struct {
+// Result describes a cluster in which any one voter may be stopped.
+type Result struct {
 	Voters   []string // their names
 	Warnings []string // of the voters; none of them prevents a stop
 }
 
 // Check succeeds if any one voter may be stopped. Otherwise its error says whom the cluster
 // waits for, or why that is unknown. It changes no file.
-func Check(ctx context.Context, db *client.Client) (Ready, error) {
+func Check(ctx context.Context, db *client.Client) (Result, error) {
 	linksKnown := time.Now().Add(linkNotice)
-	first, err := look(ctx, db)
+	first, err := askNodes(ctx, db)
 	if err != nil {
-		return Ready{}, err
+		return Result{}, err
 	}
 	index, err := commitEntry(ctx, db, first)
 	if err != nil {
-		return Ready{}, err
+		return Result{}, err
 	}
 	deadline := time.Now().Add(storeTimeout)
 	for pause := time.Until(linksKnown); ; pause = pollInterval {
 		if err := sleep.For(ctx, pause); err != nil {
-			return Ready{}, err
+			return Result{}, err
 		}
-		now, err := lookAgain(ctx, db, first)
+		now, err := askNodesAgain(ctx, db, first)
 		if err != nil {
-			return Ready{}, err
+			return Result{}, err
 		}
 		err = now.checkStored(index)
 		if err == nil {
-			return Ready{now.names(), now.warnings()}, nil
+			return Result{now.names(), now.warnings()}, nil
 		}
 		if time.Now().After(deadline) {
-			return Ready{}, err
+			return Result{}, err
 		}
 	}
 }
 
 // commitEntry returns the index of a committed entry that did not exist before the call.
-func commitEntry(ctx context.Context, db *client.Client, first *view) (index uint64, err error) {
+func commitEntry(ctx context.Context, db *client.Client, first *clusterStatus) (index uint64, err error) {
 	// A status may lag behind the latest commit, but not behind the previous commit.
 	for range 2 {
 		if err := db.Nop(ctx); err != nil {
 			return 0, fmt.Errorf("a test write has failed: %w", err)
 		}
 	}
-	now, err := lookAgain(ctx, db, first)
+	now, err := askNodesAgain(ctx, db, first)
 	if err != nil {
 		return 0, err
 	}
 	return now.leader.CommitIndex, nil
 }
 
-// look asks all nodes for their status. It fails unless all voters seem well.
-func look(ctx context.Context, db *client.Client) (*view, error) {
+// askNodes asks all nodes for their status. It fails unless all voters seem well.
+func askNodes(ctx context.Context, db *client.Client) (*clusterStatus, error) {
 	nodes, err := db.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	v, err := newView(nodes)
+	v, err := newClusterStatus(nodes)
 	if err != nil {
 		return nil, err
 	}
 	return v, v.checkVoters()
 }
 
-// lookAgain is like look, but also fails if the leader or the voters are not those of first.
-func lookAgain(ctx context.Context, db *client.Client, first *view) (*view, error) {
-	now, err := look(ctx, db)
+// askNodesAgain is like look, but also fails if the leader or the voters are not those of first.
+func askNodesAgain(ctx context.Context, db *client.Client, first *clusterStatus) (*clusterStatus, error) {
+	now, err := askNodes(ctx, db)
 	if err != nil {
 		return nil, err
 	}

@@ -21,17 +21,17 @@ var ErrTooSmall = errors.New("writes need every voter")
 // segmentBytes is the room that a node needs for the next file of its log.
 const segmentBytes = 64 << 20
 
-// view has the statuses of the nodes at about the same time.
-type view struct {
+// clusterStatus has the statuses of the nodes at about the same time.
+type clusterStatus struct {
 	leader client.NodeStatus
 	voters []client.Member              // as the leader sees them
 	nodes  map[uint64]client.NodeStatus // those that have answered, by id
 	asked  int                          // number of nodes that the client knows
 }
 
-// newView returns the view for a result of Client.Status. It fails without a leader.
-func newView(nodes []client.NodeStatus) (*view, error) {
-	v := &view{nodes: map[uint64]client.NodeStatus{}, asked: len(nodes)}
+// newClusterStatus returns the view for a result of Client.Status. It fails without a leader.
+func newClusterStatus(nodes []client.NodeStatus) (*clusterStatus, error) {
+	v := &clusterStatus{nodes: map[uint64]client.NodeStatus{}, asked: len(nodes)}
 	var silent []string
 	for _, n := range nodes {
 		if !n.Reachable {
@@ -61,33 +61,33 @@ func newView(nodes []client.NodeStatus) (*view, error) {
 }
 
 // isForeign reports whether n has the data of another cluster or timeline than the leader.
-func (v *view) isForeign(n client.NodeStatus) bool {
+func (cs *clusterStatus) isForeign(n client.NodeStatus) bool {
 	differ := func(a, b []byte) bool { return len(a) > 0 && len(b) > 0 && !bytes.Equal(a, b) }
-	return differ(n.ClusterID, v.leader.ClusterID) || differ(n.History, v.leader.History)
+	return differ(n.ClusterID, cs.leader.ClusterID) || differ(n.History, cs.leader.History)
 }
 
 // checkVoters returns what shows, without a write, that no voter may be stopped.
-func (v *view) checkVoters() error {
-	if v.asked < 3 && len(v.leader.Members) < 3 {
-		return fmt.Errorf("%w: %s", ErrTooSmall, strings.Join(v.names(), ", "))
+func (cs *clusterStatus) checkVoters() error {
+	if cs.asked < 3 && len(cs.leader.Members) < 3 {
+		return fmt.Errorf("%w: %s", ErrTooSmall, strings.Join(cs.names(), ", "))
 	}
-	problems := v.problems(v.nodeProblem)
+	problems := cs.problems(cs.nodeProblem)
 	if len(problems) == 0 { // all links to a node that is down are broken too
-		problems = v.problems(v.linkProblem)
+		problems = cs.problems(cs.linkProblem)
 	}
-	if len(v.voters) < 3 {
-		problems = append(problems, "writes need every voter: "+strings.Join(v.names(), ", "))
+	if len(cs.voters) < 3 {
+		problems = append(problems, "writes need every voter: "+strings.Join(cs.names(), ", "))
 	}
-	if v.leader.Change != "" {
-		problems = append(problems, "the leader says: "+v.leader.Change)
+	if cs.leader.Change != "" {
+		problems = append(problems, "the leader says: "+cs.leader.Change)
 	}
 	return joinProblems(problems)
 }
 
 // checkStored names the voters that have not stored and applied the entry at index.
-func (v *view) checkStored(index uint64) error {
-	return joinProblems(v.problems(func(m client.Member) string {
-		if m.Match < index || v.nodes[m.ID].AppliedIndex < index {
+func (cs *clusterStatus) checkStored(index uint64) error {
+	return joinProblems(cs.problems(func(m client.Member) string {
+		if m.Match < index || cs.nodes[m.ID].AppliedIndex < index {
 			return "has not stored a test write"
 		}
 		return ""
@@ -95,9 +95,9 @@ func (v *view) checkStored(index uint64) error {
 }
 
 // problems returns a sentence about each voter for which problemOf returns a text.
-func (v *view) problems(problemOf func(client.Member) string) []string {
+func (cs *clusterStatus) problems(problemOf func(client.Member) string) []string {
 	var all []string
-	for _, m := range v.voters {
+	for _, m := range cs.voters {
 		if text := problemOf(m); text != "" {
 			all = append(all, fmt.Sprintf("%s (%d) %s", cmp.Or(m.Name, "node"), m.ID, text))
 		}
@@ -105,14 +105,14 @@ func (v *view) problems(problemOf func(client.Member) string) []string {
 	return all
 }
 
-func (v *view) nodeProblem(m client.Member) string {
-	n := v.nodes[m.ID]
+func (cs *clusterStatus) nodeProblem(m client.Member) string {
+	n := cs.nodes[m.ID]
 	switch {
 	case !n.Reachable:
 		return "does not answer this machine"
 	case n.NotReady != "":
 		return "is not ready: " + n.NotReady
-	case n.Term != v.leader.Term:
+	case n.Term != cs.leader.Term:
 		return "does not follow the leader"
 	case n.DiskFree < segmentBytes && n.Warning != "": // without a warning, 0 means that it is unknown
 		return "has a full disk, and may exit at any write"
@@ -120,9 +120,9 @@ func (v *view) nodeProblem(m client.Member) string {
 	return ""
 }
 
-func (v *view) linkProblem(m client.Member) string {
-	n := v.nodes[m.ID]
-	for _, peer := range v.voters {
+func (cs *clusterStatus) linkProblem(m client.Member) string {
+	n := cs.nodes[m.ID]
+	for _, peer := range cs.voters {
 		direct := slices.ContainsFunc(n.Members, func(to client.Member) bool {
 			return to.ID == peer.ID && to.Connected && !to.Relayed
 		})
@@ -136,18 +136,18 @@ func (v *view) linkProblem(m client.Member) string {
 }
 
 // warnings returns the warnings of the voters, each with its node.
-func (v *view) warnings() []string {
-	return v.problems(func(m client.Member) string {
-		if w := v.nodes[m.ID].Warning; w != "" {
+func (cs *clusterStatus) warnings() []string {
+	return cs.problems(func(m client.Member) string {
+		if w := cs.nodes[m.ID].Warning; w != "" {
 			return "warns: " + w
 		}
 		return ""
 	})
 }
 
-func (v *view) names() []string {
+func (cs *clusterStatus) names() []string {
 	var names []string
-	for _, m := range v.voters {
+	for _, m := range cs.voters {
 		names = append(names, m.Name)
 	}
 	slices.Sort(names)

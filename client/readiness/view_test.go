@@ -58,7 +58,7 @@ func TestView(t *testing.T) {
 	} {
 		n := healthy()
 		c.change(n)
-		v, err := newView(n)
+		v, err := newClusterStatus(n)
 		if err == nil {
 			err = v.checkVoters()
 		}
@@ -78,7 +78,7 @@ func TestTooSmall(t *testing.T) {
 	}{{1, 1, true}, {2, 2, true}, {3, 1, false}, {1, 3, false}} {
 		n := healthy()[:c.asked]
 		n[0].Members = n[0].Members[:c.members]
-		v, err := newView(n)
+		v, err := newClusterStatus(n)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,28 +8,28 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 )
 
-// guards runs one owned.Guard for each service in which a session has members.
-type guards struct {
+// reaperSet runs one owned.Reaper for each service in which a session has members.
+type reaperSet struct {
 	mu        sync.Mutex // guards byService, and the counts in it
-	byService map[string]*guard
+	byService map[string]*reaper
 }
 
-type guard struct {
+type reaper struct {
 	members int
 	stop    context.CancelFunc
 	running sync.WaitGroup
 }
 
-// guardService removes the dead instances of a service until release is called.
-func guardService(s *session.Session, name string) (release func()) {
-	all := s.Value("registry guards", func() any { return &guards{byService: map[string]*guard{}} }).(*guards)
+// startReaper removes the dead instances of a service until release is called.
+func startReaper(s *session.Session, name string) (release func()) {
+	all := s.Value("registry guards", func() any { return &reaperSet{byService: map[string]*reaper{}} }).(*reaperSet)
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	g := all.byService[name]
 	if g == nil {
 		ctx, stop := context.WithCancel(context.Background())
-		g = &guard{stop: stop}
-		g.running.Go(func() { owned.NewGuard(s.Store(), s.ID, new(owned.Brake).Wait).Run(ctx, dirOf(name), nil) })
+		g = &reaper{stop: stop}
+		g.running.Go(func() { owned.NewReaper(s.Store(), s.ID, new(owned.RemovalLimiter).Wait).Run(ctx, dirOf(name), nil) })
 		all.byService[name] = g
 	}
 	g.members++

@@ -62,18 +62,18 @@ func (r *Ring) nameAt(part int) string {
 // arcs merges the points of two circles and calls each(from, to, share) for every
 // arc between neighboring points.
 func arcs(a, b *Ring, each func(from, to string, share float64)) {
-	all := slices.Concat(a.own.circle, b.own.circle)
+	all := slices.Concat(a.ownerPool.circle, b.ownerPool.circle)
 	slices.SortFunc(all, func(a, b point) int { return cmp.Or(cmp.Compare(a.hi, b.hi), cmp.Compare(a.lo, b.lo)) })
 	all = slices.CompactFunc(all, func(a, b point) bool { return a.hi == b.hi && a.lo == b.lo })
 	owner := func(r *Ring, at point) string {
-		if len(r.own.circle) == 0 {
+		if len(r.ownerPool.circle) == 0 {
 			return ""
 		}
 		// If r has this point, the keys just before it belong to it. Otherwise they
 		// belong to the next point of r.
 		lo, borrow := bits.Sub64(at.lo, 1, 0)
-		i := successor(r.own.circle, point{hi: at.hi - borrow, lo: lo})
-		return r.nodes[r.own.circle[i%len(r.own.circle)].node].Name
+		i := successor(r.ownerPool.circle, point{hi: at.hi - borrow, lo: lo})
+		return r.nodes[r.ownerPool.circle[i%len(r.ownerPool.circle)].node].Name
 	}
 	for i := range all {
 		each(owner(a, all[i]), owner(b, all[i]), arc(all, i))

@@ -319,7 +319,7 @@ func TestSettled(t *testing.T) {
 		want := f.Clone()
 		if algo == Slots {
 			for _, name := range want.names() {
-				if err := want.Take(name, ""); err != nil && !errors.Is(err, errNothing) {
+				if err := want.Take(name, ""); err != nil && !errors.Is(err, errNoMovingSlots) {
 					t.Fatal(err)
 				}
 			}

@@ -47,20 +47,20 @@ func (f *File) decode(data []byte) error {
 	}
 	v := 0
 	var slots, next map[string]string
-	err := members(data, func(name string, value json.RawMessage) (err error) {
+	err := eachMember(data, func(name string, value json.RawMessage) (err error) {
 		switch name {
 		case "v":
 			v, err = integer(value)
 		case "algo":
 			var s string
-			s, err = word(value)
+			s, err = nonEmptyText(value)
 			f.Algo = Algo(s)
 		case "parts":
 			f.Parts, err = integer(value)
 		case "copies":
 			f.Copies, err = integer(value)
 		case "spread":
-			f.Spread, err = word(value)
+			f.Spread, err = nonEmptyText(value)
 		case "points":
 			f.Points, err = integer(value)
 		case "nodes":
@@ -88,12 +88,12 @@ func (f *File) decode(data []byte) error {
 
 func (f *File) decodeNodes(data []byte) error {
 	f.Nodes = make(map[string]Spec)
-	return members(data, func(node string, value json.RawMessage) error {
+	return eachMember(data, func(node string, value json.RawMessage) error {
 		if len(f.Nodes) == MaxNodes {
 			return fmt.Errorf("there are more than %d members", MaxNodes)
 		}
 		var s Spec
-		err := members(value, func(name string, value json.RawMessage) (err error) {
+		err := eachMember(value, func(name string, value json.RawMessage) (err error) {
 			switch name {
 			case "addr":
 				s.Addr, err = text(value)
@@ -105,7 +105,7 @@ func (f *File) decodeNodes(data []byte) error {
 				s.Zone, err = text(value)
 			case "state":
 				var state string
-				state, err = word(value)
+				state, err = nonEmptyText(value)
 				s.State = State(state)
 			default:
 				err = errUnknown
@@ -129,14 +129,14 @@ func (f *File) decodeSlots(slots, next map[string]string) error {
 	if f.Parts < 1 || f.Parts > MaxSlots {
 		return fmt.Errorf("parts is %d, not 1 to %d", f.Parts, MaxSlots)
 	}
-	if err := spread(slots, f.Slots, "slots"); err != nil || next == nil {
+	if err := assignRanges(slots, f.Slots, "slots"); err != nil || next == nil {
 		return err
 	}
 	f.Next = make([]string, f.Parts)
-	return spread(next, f.Next, "next")
+	return assignRanges(next, f.Next, "next")
 }
 
-func spread(ranges map[string]string, owners []string, where string) error {
+func assignRanges(ranges map[string]string, owners []string, where string) error {
 	for name, s := range ranges {
 		err := ParseRanges(s, len(owners), func(i int) error {
 			if owners[i] != "" {
@@ -158,9 +158,9 @@ var (
 	errObject  = errors.New("it is not a JSON object")
 )
 
-// members calls each(name, value) for every member of a JSON object, and rejects
+// eachMember calls each(name, value) for every member of a JSON object, and rejects
 // duplicates. Names are compared byte for byte.
-func members(data []byte, each func(name string, value json.RawMessage) error) error {
+func eachMember(data []byte, each func(name string, value json.RawMessage) error) error {
 	dec := json.NewDecoder(bytes.NewReader(data))
 	if t, err := dec.Token(); err != nil || t != json.Delim('{') {
 		return errObject
@@ -200,9 +200,9 @@ func text(value json.RawMessage) (s string, err error) {
 	return s, nil
 }
 
-// word decodes a string that must not be empty. To choose the default, a file omits
+// nonEmptyText decodes a string that must not be empty. To choose the default, a file omits
 // the member.
-func word(value json.RawMessage) (string, error) {
+func nonEmptyText(value json.RawMessage) (string, error) {
 	s, err := text(value)
 	if err == nil && s == "" {
 		err = errText
@@ -212,7 +212,7 @@ func word(value json.RawMessage) (string, error) {
 
 func texts(value json.RawMessage) (map[string]string, error) {
 	m := make(map[string]string)
-	err := members(value, func(name string, value json.RawMessage) (err error) {
+	err := eachMember(value, func(name string, value json.RawMessage) (err error) {
 		m[name], err = text(value)
 		return err
 	})
@@ -246,7 +246,7 @@ func (f *File) Encode() ([]byte, error) {
 	if f.Spread != "" {
 		fmt.Fprintf(&b, ", \"spread\":%q", f.Spread)
 	}
-	lines(&b, "nodes", f.names(), func(name string) string { return f.Nodes[name].json() })
+	writeObject(&b, "nodes", f.names(), func(name string) string { return f.Nodes[name].json() })
 	if f.Algo == Slots {
 		writeRanges(&b, "slots", f.Slots)
 		if slices.ContainsFunc(f.Next, func(s string) bool { return s != "" }) {
@@ -262,11 +262,11 @@ func (f *File) Encode() ([]byte, error) {
 
 func writeRanges(b *bytes.Buffer, member string, owners []string) {
 	ranges := formatRanges(owners)
-	lines(b, member, slices.Sorted(maps.Keys(ranges)), func(name string) string { return quote(ranges[name]) })
+	writeObject(b, member, slices.Sorted(maps.Keys(ranges)), func(name string) string { return quote(ranges[name]) })
 }
 
-// lines writes a JSON object with one member per line.
-func lines(b *bytes.Buffer, member string, names []string, value func(name string) string) {
+// writeObject writes a JSON object with one member per line.
+func writeObject(b *bytes.Buffer, member string, names []string, value func(name string) string) {
 	fmt.Fprintf(b, ",\n \"%s\":{", member)
 	for i, name := range names {
 		if i > 0 {

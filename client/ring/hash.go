@@ -143,7 +143,7 @@ func successor(circle []point, key point) int {
 }
 
 // clockwise returns the first node at or after index place that is not in without.
-func (p *pool) clockwise(place int, without *nodeSet) int {
+func (p *nodePool) clockwise(place int, without *nodeSet) int {
 	for i := range len(p.circle) {
 		if n := p.circle[(place+i)%len(p.circle)].node; !without.has(n) {
 			return n

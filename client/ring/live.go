@@ -60,16 +60,16 @@ type Live struct {
 
 	ring atomic.Pointer[Ring]
 
-	mu      sync.Mutex // guards the fields below
-	status  Status
-	changed sleep.Broadcast // notified at each change of the ring
-	news    sleep.Broadcast // notified when ring or status.Err may have changed
+	mu            sync.Mutex // guards the fields below
+	status        Status
+	changed       sleep.Broadcast // notified at each change of the ring
+	statusChanged sleep.Broadcast // notified when ring or status.Err may have changed
 
-	updates chan update
-	state   state // owned by run
-	life    context.Context
-	stop    context.CancelFunc
-	wg      sync.WaitGroup // for run and the followers
+	updates  chan fileUpdate
+	state    liveState // owned by run
+	lifetime context.Context
+	stop     context.CancelFunc
+	wg       sync.WaitGroup // for run and the followers
 }
 
 // Open opens the ring with the given name and keeps it up to date until Close. It
@@ -91,8 +91,8 @@ func Open(ctx context.Context, c *client.Client, name string, cfg Config) (*Live
 		cfg.Patience = defaultPatience
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	l := &Live{c: c, name: name, path: path, cfg: cfg, cache: cachefile.New(cfg.Snapshot, name, c), updates: make(chan update)}
-	l.life, l.stop = context.WithCancel(context.Background())
+	l := &Live{c: c, name: name, path: path, cfg: cfg, cache: cachefile.New(cfg.Snapshot, name, c), updates: make(chan fileUpdate)}
+	l.lifetime, l.stop = context.WithCancel(context.Background())
 	l.wg.Go(l.run)
 	if err := l.await(ctx); err != nil {
 		l.Close()
@@ -108,7 +108,7 @@ func (l *Live) await(ctx context.Context) error {
 	tried := false
 	for {
 		l.mu.Lock()
-		news := l.news.Next()
+		news := l.statusChanged.Next()
 		err := l.status.Err
 		l.mu.Unlock()
 		if l.ring.Load() != nil {
@@ -116,7 +116,7 @@ func (l *Live) await(ctx context.Context) error {
 		}
 		if err != nil && !tried && !errors.Is(err, client.ErrNotExist) {
 			tried = true
-			l.request(update{saved: true})
+			l.request(fileUpdate{useSavedCopy: true})
 			continue
 		}
 		if err != nil {
@@ -126,7 +126,7 @@ func (l *Live) await(ctx context.Context) error {
 		case <-news:
 		case <-patience.C:
 			tried = true
-			l.request(update{saved: true})
+			l.request(fileUpdate{useSavedCopy: true})
 		case <-ctx.Done():
 			return fmt.Errorf("ring %s: the store did not respond, and there is no copy of the ring: %w", l.name, ctx.Err())
 		}
@@ -134,12 +134,12 @@ func (l *Live) await(ctx context.Context) error {
 }
 
 // request sends an update to run and waits until it was processed.
-func (l *Live) request(u update) {
+func (l *Live) request(u fileUpdate) {
 	u.done = make(chan struct{})
-	if l.send(l.life, u) {
+	if l.send(l.lifetime, u) {
 		select {
 		case <-u.done:
-		case <-l.life.Done():
+		case <-l.lifetime.Done():
 		}
 	}
 }
@@ -167,7 +167,7 @@ func (l *Live) Wait(ctx context.Context, epoch int64) (*Ring, error) {
 		case <-changed:
 		case <-ctx.Done():
 			return nil, ctx.Err()
-		case <-l.life.Done():
+		case <-l.lifetime.Done():
 			return nil, client.ErrClosed
 		}
 	}
@@ -188,8 +188,8 @@ func (l *Live) Close() error {
 	return nil
 }
 
-// state is the data that run keeps between updates.
-type state struct {
+// liveState is the data that run keeps between updates.
+type liveState struct {
 	// ring is the latest valid ring, without the addresses from refs. data is its
 	// file.
 	ring *Ring
@@ -214,11 +214,11 @@ type state struct {
 // run owns the state. It processes updates, replaces the ring and starts the
 // followers, until the Live is closed.
 func (l *Live) run() {
-	l.state = state{
+	l.state = liveState{
 		texts: make(map[string]string), received: make(map[string]bool),
 		refs: make(map[string]context.CancelFunc), errs: make(map[string]error),
 	}
-	l.wg.Go(func() { l.follow(l.life, l.path) })
+	l.wg.Go(func() { l.follow(l.lifetime, l.path) })
 	for {
 		select {
 		case u := <-l.updates:
@@ -228,17 +228,17 @@ func (l *Live) run() {
 			}
 		case <-l.state.overdue:
 			l.publish(true)
-		case <-l.life.Done():
+		case <-l.lifetime.Done():
 			return
 		}
 	}
 }
 
 // process applies an update to the state.
-func (l *Live) process(u update) {
+func (l *Live) process(u fileUpdate) {
 	s := &l.state
 	switch {
-	case u.saved:
+	case u.useSavedCopy:
 		if s.ring == nil {
 			l.loadSaved()
 		}
@@ -259,7 +259,7 @@ func (l *Live) process(u update) {
 
 // setText stores the content of a file that a node refers to. Content that is not
 // an address counts as missing.
-func (l *Live) setText(u update) {
+func (l *Live) setText(u fileUpdate) {
 	s := &l.state
 	addr, err := Address(u.value)
 	if err != nil {
@@ -275,7 +275,7 @@ func (l *Live) setText(u update) {
 
 // setRing builds a ring from a new file. If the file is invalid, the last valid
 // ring remains in use.
-func (l *Live) setRing(u update) {
+func (l *Live) setRing(u fileUpdate) {
 	s := &l.state
 	f, err := Decode(u.value)
 	if err == nil {
@@ -315,7 +315,7 @@ func (l *Live) publish(late bool) {
 		l.status.Saved = time.Time{}
 	}
 	l.changed.Notify()
-	l.news.Notify()
+	l.statusChanged.Notify()
 	l.mu.Unlock()
 	if l.cfg.OnChange != nil {
 		l.cfg.OnChange(old, next)
@@ -343,5 +343,5 @@ func (l *Live) report(path string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.status.Err = first
-	l.news.Notify()
+	l.statusChanged.Notify()
 }

@@ -15,18 +15,18 @@ func (s *nodeSet) union(o *nodeSet) {
 // none is the index that means no node.
 const none = -1
 
-// pool is a set of nodes that keys are distributed to. With hrw and slots, it ranks
+// nodePool is a set of nodes that keys are distributed to. With hrw and slots, it ranks
 // the nodes for each part. With md5, it ranks them for each position on the circle.
 // It is immutable.
-type pool struct {
+type nodePool struct {
 	// serving is the set of members.
-	serving nodeSet
-	members []int    // indexes of serving in ascending order, which is the order of names
-	hashes  []uint64 // by node index
-	weights []uint64 // by node index
-	total   uint64   // sum of the members' weights
-	even    bool     // all members have the same weight
-	log     *[1025]uint64
+	serving      nodeSet
+	members      []int    // indexes of serving in ascending order, which is the order of names
+	hashes       []uint64 // by node index
+	weights      []uint64 // by node index
+	total        uint64   // sum of the members' weights
+	equalWeights bool     // all members have the same weight
+	log          *[1025]uint64
 	// zones contains, for each node, the nodes in its zone. It is nil unless copies
 	// are spread over zones.
 	zones []nodeSet
@@ -39,8 +39,8 @@ type pool struct {
 }
 
 // newPool returns the pool of the nodes whose state satisfies serves.
-func newPool(nodes []Node, serves func(State) bool, spread bool) *pool {
-	p := &pool{even: true, log: logTable(), hashes: make([]uint64, len(nodes)), weights: make([]uint64, len(nodes))}
+func newPool(nodes []Node, serves func(State) bool, spread bool) *nodePool {
+	p := &nodePool{equalWeights: true, log: logTable(), hashes: make([]uint64, len(nodes)), weights: make([]uint64, len(nodes))}
 	for i, n := range nodes {
 		p.hashes[i] = nodeHash(n.Name)
 		p.weights[i] = uint64(n.Weight)
@@ -48,7 +48,7 @@ func newPool(nodes []Node, serves func(State) bool, spread bool) *pool {
 			p.serving.add(i)
 			p.members = append(p.members, i)
 			p.total += p.weights[i]
-			p.even = p.even && n.Weight == nodes[p.members[0]].Weight
+			p.equalWeights = p.equalWeights && n.Weight == nodes[p.members[0]].Weight
 		}
 	}
 	if spread {
@@ -85,9 +85,9 @@ func zonesOf(nodes []Node) []nodeSet {
 type ranks [MaxNodes]uint64
 
 // rank computes the ranks of the given members for a part.
-func (p *pool) rank(part int, members []int, r *ranks) {
+func (p *nodePool) rank(part int, members []int, r *ranks) {
 	h := partHash(part)
-	if p.even {
+	if p.equalWeights {
 		for _, i := range members {
 			r[i] = draw(p.hashes[i], h)
 		}
@@ -100,9 +100,9 @@ func (p *pool) rank(part int, members []int, r *ranks) {
 
 // best returns the highest-ranking of the given members that is not in without.
 // Ties are resolved by the larger draw, then by name.
-func (p *pool) best(part int, members []int, r *ranks, without *nodeSet) int {
+func (p *nodePool) best(part int, members []int, r *ranks, without *nodeSet) int {
 	best := none
-	if p.even {
+	if p.equalWeights {
 		for _, i := range members {
 			if !without.has(i) && (best == none || r[i] > r[best] || r[i] == r[best] && i < best) {
 				best = i
@@ -120,7 +120,7 @@ func (p *pool) best(part int, members []int, r *ranks, without *nodeSet) int {
 
 // beats reports whether node i ranks before node j in a pool whose weights differ.
 // It compares cost/weight without a division.
-func (p *pool) beats(part, i, j int, r *ranks) bool {
+func (p *nodePool) beats(part, i, j int, r *ranks) bool {
 	mine, its := r[i]*p.weights[j], r[j]*p.weights[i]
 	if mine != its {
 		return mine < its
@@ -130,10 +130,10 @@ func (p *pool) beats(part, i, j int, r *ranks) bool {
 	return a > b || a == b && i < j
 }
 
-// walk finds the owners of a part, or of a position on the circle, one after the
+// ownerWalk finds the owners of a part, or of a position on the circle, one after the
 // other.
-type walk struct {
-	p     *pool
+type ownerWalk struct {
+	p     *nodePool
 	place int
 	// members are the nodes to rank: the whole pool, or a subset that contains
 	// all owners that will be requested.
@@ -149,7 +149,7 @@ type walk struct {
 
 // next returns the next owner, or none after the last. If copies are spread over
 // zones, each round returns one node of every zone.
-func (w *walk) next() int {
+func (w *ownerWalk) next() int {
 	i := w.candidate()
 	if i == none && w.without != w.taken {
 		w.without = w.taken
@@ -166,7 +166,7 @@ func (w *walk) next() int {
 	return i
 }
 
-func (w *walk) candidate() int {
+func (w *ownerWalk) candidate() int {
 	p := w.p
 	if p.circle != nil {
 		return p.clockwise(w.place, &w.without)

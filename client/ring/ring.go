@@ -37,12 +37,12 @@ type Ring struct {
 	// own is the pool whose nodes own the keys. first contains the owner of each
 	// part and is nil for md5. rows contains Copies owners per part. Missing owners
 	// are noNode.
-	first []uint16
-	rows  []uint16
-	own   *pool
-	// other is the other pool during a migration, and otherwise nil. otherFirst
+	first     []uint16
+	rows      []uint16
+	ownerPool *nodePool
+	// otherPool is the other pool during a migration, and otherwise nil. otherFirst
 	// contains its owner of each part.
-	other      *pool
+	otherPool  *nodePool
 	otherFirst []uint16
 }
 
@@ -68,8 +68,8 @@ func build(f *File, epoch int64, old *Ring) (*Ring, error) {
 	if old != nil && sameTables(old.file, f) {
 		r.first = old.first
 		r.rows = old.rows
-		r.own = old.own
-		r.other = old.other
+		r.ownerPool = old.ownerPool
+		r.otherPool = old.otherPool
 		r.otherFirst = old.otherFirst
 		return r, nil
 	}
@@ -79,14 +79,14 @@ func build(f *File, epoch int64, old *Ring) (*Ring, error) {
 		owns, others = isCurrent, isFuture
 		next = f.finalOwners()
 	}
-	r.own = r.pool(owns, owners)
+	r.ownerPool = r.pool(owns, owners)
 	if f.migrating() {
-		r.other = r.pool(others, next)
+		r.otherPool = r.pool(others, next)
 	}
 	if f.Algo != MD5 {
-		r.first, r.rows = flatten(r.own, f.Parts, f.Copies, r.baseOf(old, r.own))
-		if r.other != nil {
-			r.otherFirst, _ = flatten(r.other, f.Parts, 1, r.baseOf(old, r.other))
+		r.first, r.rows = flatten(r.ownerPool, f.Parts, f.Copies, r.previousTableOf(old, r.ownerPool))
+		if r.otherPool != nil {
+			r.otherFirst, _ = flatten(r.otherPool, f.Parts, 1, r.previousTableOf(old, r.otherPool))
 		}
 	}
 	return r, nil
@@ -97,7 +97,7 @@ func isCurrent(s State) bool { return s == Up || s == Draining }
 func isFuture(s State) bool  { return s == Up || s == Joining }
 
 // pool returns the pool of the nodes whose state satisfies serves.
-func (r *Ring) pool(serves func(State) bool, owners []string) *pool {
+func (r *Ring) pool(serves func(State) bool, owners []string) *nodePool {
 	p := newPool(r.nodes, serves, r.file.Spread == SpreadZone)
 	switch r.file.Algo {
 	case MD5:
@@ -159,13 +159,13 @@ func (r *Ring) Node(name string) *Node {
 }
 
 // Migrating reports whether some keys have two owners. See Both.
-func (r *Ring) Migrating() bool { return r.other != nil }
+func (r *Ring) Migrating() bool { return r.otherPool != nil }
 
 // Owner returns the node that owns key, or nil if the key has no owner. It does not
 // allocate.
 func (r *Ring) Owner(key string) *Node {
 	if r.first == nil {
-		return r.classicOwner(r.own, key)
+		return r.classicOwner(r.ownerPool, key)
 	}
 	part, _ := bits.Mul64(xxhash.Sum64String(key), uint64(len(r.first)))
 	if i := int(r.first[part]); i < len(r.nodes) {
@@ -182,7 +182,7 @@ func (r *Ring) Get(key string) string {
 	return ""
 }
 
-func (r *Ring) classicOwner(p *pool, key string) *Node {
+func (r *Ring) classicOwner(p *nodePool, key string) *Node {
 	if len(p.circle) == 0 {
 		return nil
 	}
@@ -210,21 +210,21 @@ func (r *Ring) Owners(dst []*Node, key string, n int) []*Node {
 		}
 		return dst
 	}
-	return r.rank(dst, r.own, key, n)
+	return r.rank(dst, r.ownerPool, key, n)
 }
 
 // Others is like Owners but returns the nodes on the other side of a migration; see
 // Both. If the ring is not migrating, it appends nothing.
 func (r *Ring) Others(dst []*Node, key string, n int) []*Node {
-	if r.other == nil {
+	if r.otherPool == nil {
 		return dst
 	}
-	return r.rank(dst, r.other, key, n)
+	return r.rank(dst, r.otherPool, key, n)
 }
 
 // rank appends the n best nodes of a pool for key. It does not allocate.
-func (r *Ring) rank(dst []*Node, p *pool, key string, n int) []*Node {
-	w := walk{p: p, members: p.members}
+func (r *Ring) rank(dst []*Node, p *nodePool, key string, n int) []*Node {
+	w := ownerWalk{p: p, members: p.members}
 	if p.circle != nil {
 		w.place = successor(p.circle, keyPoint(key))
 		return r.appendNext(dst, &w, n)
@@ -236,7 +236,7 @@ func (r *Ring) rank(dst []*Node, p *pool, key string, n int) []*Node {
 }
 
 // appendNext appends the next n nodes of a walk.
-func (r *Ring) appendNext(dst []*Node, w *walk, n int) []*Node {
+func (r *Ring) appendNext(dst []*Node, w *ownerWalk, n int) []*Node {
 	for ; n > 0; n-- {
 		i := w.next()
 		if i == none {
@@ -257,10 +257,10 @@ func (r *Ring) appendNext(dst []*Node, w *walk, n int) []*Node {
 func (r *Ring) Both(key string) (owner, other *Node) {
 	owner = r.Owner(key)
 	switch {
-	case r.other == nil:
+	case r.otherPool == nil:
 		return owner, nil
 	case r.first == nil:
-		other = r.classicOwner(r.other, key)
+		other = r.classicOwner(r.otherPool, key)
 	default:
 		if i := int(r.otherFirst[Part(key, len(r.first))]); i < len(r.nodes) {
 			other = &r.nodes[i]
@@ -288,8 +288,8 @@ func (r *Ring) Shares() []Share {
 	shares := make([]Share, len(r.nodes))
 	for i := range r.nodes {
 		shares[i].Node = &r.nodes[i]
-		if r.own.serving.has(i) {
-			shares[i].Ideal = float64(r.own.weights[i]) / float64(r.own.total)
+		if r.ownerPool.serving.has(i) {
+			shares[i].Ideal = float64(r.ownerPool.weights[i]) / float64(r.ownerPool.total)
 		}
 	}
 	for _, i := range r.first {
@@ -298,9 +298,9 @@ func (r *Ring) Shares() []Share {
 			shares[i].Share += 1 / float64(len(r.first))
 		}
 	}
-	for i, p := range r.own.circle {
+	for i, p := range r.ownerPool.circle {
 		shares[p.node].Parts++
-		shares[p.node].Share += arc(r.own.circle, i)
+		shares[p.node].Share += arc(r.ownerPool.circle, i)
 	}
 	return shares
 }
@@ -349,9 +349,9 @@ func (l *Load) Pick(r *Ring, key string) *Node {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.free(n, r.own.total) {
+	if !l.isBelowLimit(n, r.ownerPool.total) {
 		for _, n = range r.Owners(nil, key, len(r.nodes)) {
-			if l.free(n, r.own.total) {
+			if l.isBelowLimit(n, r.ownerPool.total) {
 				break
 			}
 		}
@@ -361,9 +361,9 @@ func (l *Load) Pick(r *Ring, key string) *Node {
 	return n
 }
 
-// free reports whether n is below its limit. At least one node is always below its
+// isBelowLimit reports whether n is below its limit. At least one node is always below its
 // limit, because the limits add up to more than the load.
-func (l *Load) free(n *Node, weight uint64) bool {
+func (l *Load) isBelowLimit(n *Node, weight uint64) bool {
 	limit := l.factor * float64(l.total+1) * float64(n.Weight) / float64(weight)
 	return float64(l.byNode[n.Name]) < limit
 }

@@ -2,11 +2,11 @@ package ring
 
 import "slices"
 
-// base is the table of an older ring. It speeds up building the table of a ring
+// previousTable is the table of an older ring. It speeds up building the table of a ring
 // with almost the same nodes: if all nodes of an old row still exist, the new row
 // can contain only these nodes and new ones. This does not work if copies are
 // spread over zones or if the file assigns owners.
-type base struct {
+type previousTable struct {
 	rows   []uint16
 	copies int
 	// index maps the old index of a node to its new index, or to none if the node
@@ -16,15 +16,15 @@ type base struct {
 	fresh []int
 }
 
-// baseOf returns old as a base for a pool of r, or nil if it doesn't help.
-func (r *Ring) baseOf(old *Ring, p *pool) *base {
-	if old == nil || old.first == nil || p.zones != nil || p.owners != nil || old.own.zones != nil || old.own.owners != nil ||
+// previousTableOf returns old as a base for a pool of r, or nil if it doesn't help.
+func (r *Ring) previousTableOf(old *Ring, p *nodePool) *previousTable {
+	if old == nil || old.first == nil || p.zones != nil || p.owners != nil || old.ownerPool.zones != nil || old.ownerPool.owners != nil ||
 		old.file.Parts != r.file.Parts {
 		return nil
 	}
-	b := &base{rows: old.rows, copies: old.file.Copies, index: make([]int, len(old.nodes))}
+	b := &previousTable{rows: old.rows, copies: old.file.Copies, index: make([]int, len(old.nodes))}
 	kept := make(map[string]Weight)
-	for _, i := range old.own.members {
+	for _, i := range old.ownerPool.members {
 		kept[old.nodes[i].Name] = old.nodes[i].Weight
 	}
 	index := make(map[string]int)
@@ -51,7 +51,7 @@ func (r *Ring) baseOf(old *Ring, p *pool) *base {
 
 // candidates appends the nodes that a row can contain. It appends nothing if all
 // members have to be considered.
-func (b *base) candidates(dst []int, part, copies int) []int {
+func (b *previousTable) candidates(dst []int, part, copies int) []int {
 	if b == nil || copies > b.copies {
 		return dst
 	}
@@ -71,13 +71,13 @@ func (b *base) candidates(dst []int, part, copies int) []int {
 // flatten stores the rankings of a pool in tables. first contains the owner of each
 // part. rows contains the given number of owners per part, or noNode if there are
 // not enough nodes. With one copy both are the same table.
-func flatten(p *pool, parts, copies int, b *base) (first, rows []uint16) {
+func flatten(p *nodePool, parts, copies int, b *previousTable) (first, rows []uint16) {
 	rows = make([]uint16, parts*copies)
-	if copies == 1 && p.even && p.owners == nil {
+	if copies == 1 && p.equalWeights && p.owners == nil {
 		p.argmax(rows, b)
 		return rows, rows
 	}
-	w := &walk{p: p, r: new(ranks)}
+	w := &ownerWalk{p: p, r: new(ranks)}
 	buf := make([]int, 0, MaxCopies+MaxNodes)
 	for part := range parts {
 		w.place = part
@@ -108,7 +108,7 @@ func flatten(p *pool, parts, copies int, b *base) (first, rows []uint16) {
 
 // argmax is an optimized flatten for the most common case: one copy and equal
 // weights.
-func (p *pool) argmax(rows []uint16, b *base) {
+func (p *nodePool) argmax(rows []uint16, b *previousTable) {
 	hashes := p.hashesOf(p.members)
 	var fresh []uint64
 	if b != nil {
@@ -145,7 +145,7 @@ func (p *pool) argmax(rows []uint16, b *base) {
 }
 
 // hashesOf returns the hashes of the given nodes in a contiguous slice.
-func (p *pool) hashesOf(nodes []int) []uint64 {
+func (p *nodePool) hashesOf(nodes []int) []uint64 {
 	hashes := make([]uint64, len(nodes))
 	for k, i := range nodes {
 		hashes[k] = p.hashes[i]
@@ -155,7 +155,7 @@ func (p *pool) hashesOf(nodes []int) []uint64 {
 
 // owner returns the owner of a part in the old table, or none if it is not a member
 // any more.
-func (b *base) owner(part int) int {
+func (b *previousTable) owner(part int) int {
 	if b == nil {
 		return none
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 )
 
 // Memo is the result of the last turn. It stays in the lock when no instance runs.
@@ -20,12 +20,12 @@ type Memo struct {
 
 // ReadMemo returns the memo of a lock, which is zero if the lock has none.
 func ReadMemo(ctx context.Context, st session.Store, lock string, opts ...client.ReadOption) (Memo, error) {
-	f, err := st.Get(ctx, line.ValuePath(lock), opts...)
+	f, err := st.Get(ctx, lockqueue.ValuePath(lock), opts...)
 	if err != nil && !errors.Is(err, client.ErrNotExist) {
 		return Memo{}, err
 	}
 	var m Memo
-	if json.Unmarshal(line.DecodeMemo(f.Value), &m) != nil {
+	if json.Unmarshal(lockqueue.DecodeMemo(f.Value), &m) != nil {
 		return Memo{}, nil
 	}
 	return m, nil

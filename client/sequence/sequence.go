@@ -9,7 +9,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
@@ -19,7 +19,7 @@ const MaxBlock = 1_000_000_000
 var (
 	// ErrBadName means that the name is not valid for a sequence. A valid name has
 	// no slash and none of the characters *?[]{}\.
-	ErrBadName = line.ErrBadName
+	ErrBadName = lockqueue.ErrBadName
 	// ErrBadBlock means that the size of the block is not between 1 and MaxBlock.
 	ErrBadBlock = errors.New("bad block")
 	// ErrBadFile means that the file of the sequence does not contain a positive

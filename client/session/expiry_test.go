@@ -113,7 +113,7 @@ func TestOutage(t *testing.T) {
 // A monitor that was paused does not count the pause towards the expiry timeout.
 func TestPausedChallenger(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		w := monitor{st: st.Client(), path: PathOf("x")}
+		w := expiryMonitor{st: st.Client(), path: PathOf("x")}
 		r := Record{V: 1, TTLms: 10000}
 		st.Set(PathOf("x"), string(recipe.JSON(r)))
 		w.poll(t.Context())
@@ -258,7 +258,7 @@ func TestExitOfProcess(t *testing.T) {
 	} {
 		other := r
 		change(&other)
-		if err := awaitExit(t.Context(), &other); err != errElsewhere {
+		if err := awaitExit(t.Context(), &other); err != errOtherHost {
 			t.Error("a process that can't be observed from here:", err)
 		}
 	}

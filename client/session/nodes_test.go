@@ -92,12 +92,12 @@ func TestMoveIsNoFailover(t *testing.T) {
 	})
 }
 
-func startLife(t *testing.T, db *client.Client, ttl time.Duration) *session.Life {
+func startLife(t *testing.T, db *client.Client, ttl time.Duration) *session.Generation {
 	t.Helper()
 	s, err := session.Open(t.Context(), db, session.TTL(ttl), session.Anonymous())
 	succeed(t, err)
 	t.Cleanup(func() { s.Close() })
-	l, err := s.Life(t.Context())
+	l, err := s.Generation(t.Context())
 	succeed(t, err)
 	return l
 }
@@ -147,7 +147,7 @@ func TestDeniedDiscard(t *testing.T) {
 		s, err := session.Open(t.Context(), counted, session.Anonymous())
 		succeed(t, err)
 		defer s.Close()
-		l, err := s.Life(t.Context())
+		l, err := s.Generation(t.Context())
 		succeed(t, err)
 
 		l.Discard("/old/a", set("/old/a", ""))

@@ -15,18 +15,18 @@ import (
 type Option func(*config)
 
 type config struct {
-	ttl       time.Duration
-	who       string
-	log       *slog.Logger
-	clock     func() time.Duration
-	ownClock  bool // clock is not BootTime
-	onBeat    func(id string, deadline time.Duration)
-	pids      []int
-	anonymous bool
-	group     string
-	guarded   bool
-	evenFull  bool
-	times     timing.Times // set by newConfig
+	ttl         time.Duration
+	who         string
+	log         *slog.Logger
+	clock       func() time.Duration
+	customClock bool // clock is not BootTime
+	onBeat      func(id string, deadline time.Duration)
+	pids        []int
+	anonymous   bool
+	group       string
+	guarded     bool
+	evenIfFull  bool
+	times       timing.Times // set by newConfig
 }
 
 // TTL sets the time after the last heartbeat at which other clients may end the
@@ -50,7 +50,7 @@ func WithLogger(l *slog.Logger) Option { return func(c *config) { c.log = l } }
 func WithClock(now func() time.Duration) Option {
 	return func(c *config) {
 		c.clock = now
-		c.ownClock = true
+		c.customClock = true
 	}
 }
 
@@ -86,7 +86,7 @@ func Guarded() Option { return func(c *config) { c.guarded = true } }
 // EvenIfFull makes Open succeed if the store has no room for the session's file. The
 // session then has no life until there is room; see Session.Full. Use it for a worker
 // of package queue, which can do jobs meanwhile and so makes room.
-func EvenIfFull() Option { return func(c *config) { c.evenFull = true } }
+func EvenIfFull() Option { return func(c *config) { c.evenIfFull = true } }
 
 func newConfig(opts []Option) (config, error) {
 	cfg := config{ttl: DefaultTTL, log: slog.New(slog.DiscardHandler), clock: BootTime}
@@ -131,7 +131,7 @@ func (c *config) record() Record {
 // newAlarm returns an alarm for the deadline. The kernel's takes a file descriptor, and a program may
 // have thousands of sessions. So only a guarded session gets it: its owner does little but wait.
 func (c *config) newAlarm() bootclock.Alarm {
-	if c.guarded && !c.ownClock {
+	if c.guarded && !c.customClock {
 		return bootclock.NewAlarm(c.times.Check)
 	}
 	return bootclock.NewPollingAlarm(c.clock, c.times.Check)

@@ -8,6 +8,6 @@ import "context"
 // a process that is not a child without mistaking another process for it.
 func identify([]int) (boot, ns string, procs []Proc) { return "", "", nil }
 
-func awaitExit(context.Context, *Record) error { return errElsewhere }
+func awaitExit(context.Context, *Record) error { return errOtherHost }
 
 func mayHaveExited(*Record) bool { return false }

@@ -41,9 +41,9 @@ func open(t *testing.T, st Store, opts ...Option) *Session {
 }
 
 // span returns the current life and span of s.
-func span(t *testing.T, s *Session) (*Life, context.Context) {
+func span(t *testing.T, s *Session) (*Generation, context.Context) {
 	t.Helper()
-	l, err := s.Life(t.Context())
+	l, err := s.Generation(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func TestBeats(t *testing.T) {
 		if !errors.Is(context.Cause(ctx), ErrClosed) {
 			t.Error("cause:", context.Cause(ctx))
 		}
-		if _, err := s.Life(t.Context()); !errors.Is(err, ErrClosed) {
+		if _, err := s.Generation(t.Context()); !errors.Is(err, ErrClosed) {
 			t.Error(err)
 		}
 		if err := s.Close(); err != nil {
@@ -140,7 +140,7 @@ func TestSuspend(t *testing.T) {
 		s := open(t, st.Client(), WithClock(clk.now))
 		l, ctx := span(t, s)
 		clk.sleep(time.Hour)
-		if l.Safe(ctx) {
+		if l.InSpan(ctx) {
 			t.Error("the span is still safe after a suspension")
 		}
 		s = open(t, st.Client(), WithClock(clk.now))
@@ -159,7 +159,7 @@ func TestAnotherLife(t *testing.T) {
 		s := open(t, st.Client())
 		l, ctx := span(t, s)
 		st.Del(l.Path())
-		l.Poke()
+		l.RequestHeartbeat()
 		<-l.Dead()
 		if live(ctx) || !errors.Is(context.Cause(ctx), ErrLost) {
 			t.Error("cause:", context.Cause(ctx))
@@ -237,9 +237,9 @@ func TestCopy(t *testing.T) {
 		l, ctx := span(t, s)
 		r := Record{V: 1, TTLms: 10000, Beat: 7, Mark: "another"}
 		st.Set(l.Path(), string(recipe.JSON(r)))
-		l.Poke()
+		l.RequestHeartbeat()
 		<-l.Dead()
-		if live(ctx) || !errors.Is(context.Cause(ctx), errForeign) {
+		if live(ctx) || !errors.Is(context.Cause(ctx), errOtherWriter) {
 			t.Error("cause:", context.Cause(ctx))
 		}
 	})
@@ -269,7 +269,7 @@ func TestFenceAfterLostReply(t *testing.T) {
 		l, _ := span(t, s)
 		known := l.Rev()
 		c.Fault(first(fakestore.LoseReply))
-		l.Poke()
+		l.RequestHeartbeat()
 		synctest.Wait()
 		before := st.Files(l.Path())[0].Rev
 		if before == known || l.Rev() != known {
@@ -347,16 +347,16 @@ func TestDiscardRoom(t *testing.T) {
 		}
 		short, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := l.Room(short); !errors.Is(err, context.DeadlineExceeded) {
+		if err := l.AwaitDiscardCapacity(short); !errors.Is(err, context.DeadlineExceeded) {
 			t.Error("Room did not block:", err)
 		}
 		synctest.Sleep(10 * s.TTL())
-		if l.over() {
+		if l.ended() {
 			t.Error("the life has ended")
 		}
 		c.Heal()
 		before := st.Count().Txns
-		if err := l.Room(t.Context()); err != nil {
+		if err := l.AwaitDiscardCapacity(t.Context()); err != nil {
 			t.Error(err)
 		}
 		synctest.Sleep(s.TTL() / 4)
@@ -439,7 +439,7 @@ func TestKeep(t *testing.T) {
 			}
 			c.Cut()
 			synctest.Sleep(time.Hour)
-			if fault == fakestore.None && (!live(ctx) || !l.Safe(ctx)) {
+			if fault == fakestore.None && (!live(ctx) || !l.InSpan(ctx)) {
 				t.Error("the span ended:", context.Cause(ctx))
 			}
 			c.Heal()

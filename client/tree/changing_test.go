@@ -38,16 +38,18 @@ func TestBatchesFillTheHistory(t *testing.T) {
 	for _, row := range []struct {
 		name string
 		// changes gets the rev before /d was rewritten, and the current one.
-		changes func(db *client.Client, old, now int64) changes
+		changes func(db *client.Client, old, now int64) changeSource
 		d, e    string // the expected values, or "" for no files
 	}{
-		{"remove", func(db *client.Client, _, now int64) changes { return removal(db, Side{"/d", now}, "", new(Removed)) }, "", "other"},
-		{"move", func(db *client.Client, _, now int64) changes { return move(db, Side{"/d", now}, "/e") }, "", "new"},
-		{"copy", func(db *client.Client, _, now int64) changes {
-			return copying(db, Side{"/d", now}, Side{"/e", now}, new(0))
+		{"remove", func(db *client.Client, _, now int64) changeSource {
+			return removeChanges(db, Side{"/d", now}, "", new(RemovedFiles))
+		}, "", "other"},
+		{"move", func(db *client.Client, _, now int64) changeSource { return moveChanges(db, Side{"/d", now}, "/e") }, "", "new"},
+		{"copy", func(db *client.Client, _, now int64) changeSource {
+			return copyChanges(db, Side{"/d", now}, Side{"/e", now}, new(0))
 		}, "new", "new"},
-		{"restore", func(db *client.Client, old, now int64) changes {
-			return copying(db, Side{"/d", old}, Side{"/d", now}, new(0))
+		{"restore", func(db *client.Client, old, now int64) changeSource {
+			return copyChanges(db, Side{"/d", old}, Side{"/d", now}, new(0))
 		}, "old", "other"},
 	} {
 		t.Run(row.name, func(t *testing.T) {

@@ -15,21 +15,21 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// Try returns an error if a node would reject t for its paths, its sizes or the caller's
+// CheckTxn returns an error if a node would reject t for its paths, its sizes or the caller's
 // rights. It changes nothing, because it makes the first condition of t false.
-func Try(ctx context.Context, db *client.Client, t client.Txn) error {
+func CheckTxn(ctx context.Context, db *client.Client, t client.Txn) error {
 	if len(t.If) == 0 {
 		t.If = []client.Cond{{Path: t.Do[0].Path}}
 	}
 	t.If = slices.Concat([]client.Cond{client.Unchanged(t.If[0].Path, 0)}, t.If[1:])
-	if err := ask(ctx, db, t); !errors.Is(err, client.ErrRevMismatch) {
+	if err := sendCheck(ctx, db, t); !errors.Is(err, client.ErrRevMismatch) {
 		return err
 	}
 	return nil
 }
 
-// ask sends a transaction that changes nothing, so its outcome is never unknown.
-func ask(ctx context.Context, db *client.Client, t client.Txn) error {
+// sendCheck sends a transaction that changes nothing, so its outcome is never unknown.
+func sendCheck(ctx context.Context, db *client.Client, t client.Txn) error {
 	_, err := db.Txn(ctx, t)
 	if errors.Is(err, client.ErrUnknownOutcome) {
 		return cmp.Or(ctx.Err(), fmt.Errorf("%w: no response to a check; nothing was changed", client.ErrUnreachable))
@@ -37,35 +37,35 @@ func ask(ctx context.Context, db *client.Client, t client.Txn) error {
 	return err
 }
 
-// Problem is the reason why the store would reject a part of an operation. Nothing was
+// RejectionError is the reason why the store would reject a part of an operation. Nothing was
 // changed.
-type Problem struct {
+type RejectionError struct {
 	Path string // of the file, or "" if no single file is the cause
 	Err  error
 }
 
-func (p *Problem) Error() string {
-	if p.Path == "" {
-		return p.Err.Error() + "; nothing was changed"
+func (e *RejectionError) Error() string {
+	if e.Path == "" {
+		return e.Err.Error() + "; nothing was changed"
 	}
-	return p.Path + ": " + p.Err.Error() + "; nothing was changed"
+	return e.Path + ": " + e.Err.Error() + "; nothing was changed"
 }
 
 // Is reports whether target matches the cause. A Problem has no method Unwrap, because
 // its text is complete.
-func (p *Problem) Is(target error) bool { return errors.Is(p.Err, target) }
+func (e *RejectionError) Is(target error) bool { return errors.Is(e.Err, target) }
 
-// AsProblem converts an error about one file of a transaction to a Problem. It returns
+// AsRejection converts an error about one file of a transaction to a Problem. It returns
 // other errors, and failed conditions, unchanged.
-func AsProblem(err error) error {
+func AsRejection(err error) error {
 	if part, ok := errors.AsType[*client.TxnError](err); ok && !errors.Is(err, client.ErrRevMismatch) {
-		return &Problem{part.Path, part.Err}
+		return &RejectionError{part.Path, part.Err}
 	}
 	return err
 }
 
-// checker finds out whether the store would accept a sequence of transactions.
-type checker struct {
+// batchChecker finds out whether the store would accept a sequence of transactions.
+type batchChecker struct {
 	db *client.Client
 	// sizes has the sizes of the existing files that unchecked transactions change.
 	sizes map[string]int64
@@ -74,24 +74,24 @@ type checker struct {
 	deleted, shrunk map[string]bool
 	parents         map[string]bool // paths that are known not to be files
 	longest         int             // of the values that a node has accepted
-	limits          map[string]*room
+	limits          map[string]*dirUsage
 	dirs            *dirCounter // nil if directories don't count toward the limits
 }
 
-// room follows the size of a directory with a limit through the transactions.
-type room struct {
+// dirUsage follows the size of a directory with a limit through the transactions.
+type dirUsage struct {
 	client.DirLimit
 	now, peak int64 // peak is the largest size after a transaction that grew it
 }
 
-func newChecker(db *client.Client) *checker {
-	return &checker{db: db, sizes: map[string]int64{}, deleted: map[string]bool{}, shrunk: map[string]bool{}, parents: map[string]bool{}}
+func newBatchChecker(db *client.Client) *batchChecker {
+	return &batchChecker{db: db, sizes: map[string]int64{}, deleted: map[string]bool{}, shrunk: map[string]bool{}, parents: map[string]bool{}}
 }
 
 // check checks the next transaction.
-func (c *checker) check(ctx context.Context, t client.Txn) error {
+func (c *batchChecker) check(ctx context.Context, t client.Txn) error {
 	if err := c.tryOps(ctx, t); err != nil {
-		return AsProblem(err)
+		return AsRejection(err)
 	}
 	var created []string
 	for _, op := range t.Do {
@@ -105,7 +105,7 @@ func (c *checker) check(ctx context.Context, t client.Txn) error {
 		}
 	}
 	if err := c.checkFree(ctx, created); err != nil {
-		return AsProblem(err)
+		return AsRejection(err)
 	}
 	if err := c.checkParents(ctx, created); err != nil {
 		return err
@@ -115,7 +115,7 @@ func (c *checker) check(ctx context.Context, t client.Txn) error {
 
 // tryOps calls Try. It sends a value only if all earlier values were shorter. It sends no
 // conditions, because they name the same files.
-func (c *checker) tryOps(ctx context.Context, t client.Txn) error {
+func (c *batchChecker) tryOps(ctx context.Context, t client.Txn) error {
 	t.If = nil
 	t.Do = slices.Clone(t.Do)
 	for i, op := range t.Do {
@@ -124,12 +124,12 @@ func (c *checker) tryOps(ctx context.Context, t client.Txn) error {
 		}
 		c.longest = max(c.longest, len(op.Value))
 	}
-	return Try(ctx, c.db, t)
+	return CheckTxn(ctx, c.db, t)
 }
 
 // checkFree returns an error if one of the paths is taken by a file, or by a directory
 // that keeps a file.
-func (c *checker) checkFree(ctx context.Context, paths []string) error {
+func (c *batchChecker) checkFree(ctx context.Context, paths []string) error {
 	var t client.Txn
 	for _, path := range paths {
 		if !c.shrunk[path] {
@@ -141,19 +141,19 @@ func (c *checker) checkFree(ctx context.Context, paths []string) error {
 				return err
 			}
 			if !c.deleted[f.Path] {
-				return &Problem{path, client.ErrIsDir}
+				return &RejectionError{path, client.ErrIsDir}
 			}
 		}
 	}
 	if len(t.If) == 0 {
 		return nil
 	}
-	return ask(ctx, c.db, t)
+	return sendCheck(ctx, c.db, t)
 }
 
 // checkParents returns an error if one of the paths is below a file. It skips the
 // directories that the caller may not read.
-func (c *checker) checkParents(ctx context.Context, paths []string) error {
+func (c *batchChecker) checkParents(ctx context.Context, paths []string) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxReads)
 	for _, path := range paths {
@@ -168,7 +168,7 @@ func (c *checker) checkParents(ctx context.Context, paths []string) error {
 			g.Go(func() error {
 				switch info, err := c.db.Stat(ctx, dir); {
 				case err == nil && !info.IsDir:
-					return &Problem{path, fmt.Errorf("%w: %s is a file", client.ErrNotDir, dir)}
+					return &RejectionError{path, fmt.Errorf("%w: %s is a file", client.ErrNotDir, dir)}
 				case !errors.Is(err, client.ErrNotExist) && !errors.Is(err, client.ErrNotDir) && !errors.Is(err, client.ErrDenied):
 					return err
 				}
@@ -180,15 +180,15 @@ func (c *checker) checkParents(ctx context.Context, paths []string) error {
 }
 
 // count adds the changes of t to the sizes of the directories with limits.
-func (c *checker) count(ctx context.Context, t client.Txn) error {
+func (c *batchChecker) count(ctx context.Context, t client.Txn) error {
 	if c.limits == nil {
 		limits, err := c.db.DirLimits(ctx)
 		if err != nil {
 			return err
 		}
-		c.limits = map[string]*room{}
+		c.limits = map[string]*dirUsage{}
 		for _, l := range limits {
-			c.limits[l.Dir] = &room{DirLimit: l, now: l.Used}
+			c.limits[l.Dir] = &dirUsage{DirLimit: l, now: l.Used}
 		}
 		if len(limits) > 0 {
 			c.dirs = &dirCounter{db: c.db, entries: map[string]int64{}}
@@ -200,7 +200,7 @@ func (c *checker) count(ctx context.Context, t client.Txn) error {
 		}
 	}
 	type growth struct{ files, dirs int64 }
-	grown := map[*room]growth{}
+	grown := map[*dirUsage]growth{}
 	add := func(path string, files, dirs int64) {
 		for dir := range parents(path) {
 			if r := c.limits[dir]; r != nil {
@@ -233,9 +233,9 @@ func (c *checker) count(ctx context.Context, t client.Txn) error {
 	return nil
 }
 
-// checkRoom returns an error if the transactions would exceed the limit of a directory.
-func (c *checker) checkRoom() error {
-	var full *room
+// checkDirLimits returns an error if the transactions would exceed the limit of a directory.
+func (c *batchChecker) checkDirLimits() error {
+	var full *dirUsage
 	for _, r := range c.limits {
 		if r.peak > r.Limit && (full == nil || r.Dir < full.Dir) {
 			full = r
@@ -244,7 +244,7 @@ func (c *checker) checkRoom() error {
 	if full == nil {
 		return nil
 	}
-	return &Problem{Err: fmt.Errorf("%w: directory %s would grow from %s to %s, and its limit is %s; delete files, or raise the limit in %s",
+	return &RejectionError{Err: fmt.Errorf("%w: directory %s would grow from %s to %s, and its limit is %s; delete files, or raise the limit in %s",
 		client.ErrTooLarge, full.Dir, store.SizeText(full.Used), store.SizeText(full.peak), store.SizeText(full.Limit), store.LimitsFile)}
 }
 

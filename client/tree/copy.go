@@ -18,10 +18,10 @@ import (
 //
 // It neither copies nor overwrites an etcd key with a lease. In a directory it omits and
 // counts those, and for a single file it fails.
-func Copy(ctx context.Context, db *client.Client, from, to Side, message string) (Done, error) {
+func Copy(ctx context.Context, db *client.Client, from, to Side, message string) (Outcome, error) {
 	var leased int
-	done, err := copying(db, from, to, &leased).run(ctx, db, Operation{"cp", message})
-	done.Leased = leased
+	done, err := copyChanges(db, from, to, &leased).run(ctx, db, Operation{"cp", message})
+	done.LeasedKeys = leased
 	return done, err
 }
 
@@ -34,13 +34,13 @@ func CheckLease(f *client.File) error {
 	return fmt.Errorf("%s is an etcd key with a lease, and would then never expire: wait until it is gone, or write it with 'doozer set'", f.Path)
 }
 
-// copying returns the changes of Copy. They count the files that they omit in leased.
-func copying(db *client.Client, from, to Side, leased *int) changes {
+// copyChanges returns the changes of Copy. They count the files that they omit in leased.
+func copyChanges(db *client.Client, from, to Side, leased *int) changeSource {
 	return func(ctx context.Context, b *batch) error {
 		*leased = 0
-		b.guard = Guard{Dir: to.Path, Rev: to.Rev}
-		differences := compare(source{from.base(), from.files(ctx, db)}, source{to.base(), to.changingFiles(ctx, db)})
-		if from.Rev < to.Rev && b.limit == 0 {
+		b.dirCond = DirCondition{Dir: to.Path, Rev: to.Rev}
+		differences := compare(fileSource{from.base(), from.files(ctx, db)}, fileSource{to.base(), to.changingFiles(ctx, db)})
+		if from.Rev < to.Rev && b.singleTxnLimit == 0 {
 			// The first batches may push the earlier versions out of the history.
 			differences = readAhead(differences, maxReadAhead)
 		}
@@ -51,11 +51,11 @@ func copying(db *client.Client, from, to Side, leased *int) changes {
 			hasLease := cmp.Or(CheckLease(d.A), CheckLease(d.B))
 			switch {
 			case d.A == nil:
-				b.guard = Guard{} // the target has other files, which may change
+				b.dirCond = DirCondition{} // the target has other files, which may change
 			case hasLease != nil && d.Name == "":
 				return hasLease
 			case hasLease != nil:
-				b.guard = Guard{}
+				b.dirCond = DirCondition{}
 				*leased++
 			default:
 				path := to.Path + d.Name
@@ -78,18 +78,18 @@ func (e *ExistsError) Error() string {
 // Move moves the file or directory from.Path to the path in to. It writes each file
 // to its new path and deletes the old one in the same transaction, if the file has
 // not changed since it was read and its new path is free. It refuses an etcd key with a lease.
-func Move(ctx context.Context, db *client.Client, from Side, to, message string) (Done, error) {
-	done, err := move(db, from, to).run(ctx, db, Operation{"mv", message})
+func Move(ctx context.Context, db *client.Client, from Side, to, message string) (Outcome, error) {
+	done, err := moveChanges(db, from, to).run(ctx, db, Operation{"mv", message})
 	if mismatch, ok := errors.AsType[*client.RevMismatchError](err); ok && strings.HasPrefix(mismatch.Path+"/", to+"/") {
 		err = &ExistsError{mismatch.Path}
 	}
 	return done, err
 }
 
-// move returns the changes of Move.
-func move(db *client.Client, from Side, to string) changes {
+// moveChanges returns the changes of Move.
+func moveChanges(db *client.Client, from Side, to string) changeSource {
 	return func(ctx context.Context, b *batch) error {
-		b.guard = Guard{Dir: from.Path, Rev: from.Rev}
+		b.dirCond = DirCondition{Dir: from.Path, Rev: from.Rev}
 		for f, err := range from.changingFiles(ctx, db) {
 			if err := cmp.Or(err, CheckLease(&f)); err != nil {
 				return err
@@ -108,51 +108,51 @@ func move(db *client.Client, from Side, to string) changes {
 // and the path and message of the deletion. docs/reference/store.md has the figures.
 const deletionCost = 600
 
-// Removed describes the files that Remove has found.
-type Removed struct {
-	// History is about the bytes that the history needs to keep them.
-	History int64
-	// Final reports that some can't be restored, and Ordinary that some can.
-	Final, Ordinary bool
+// RemovedFiles describes the files that Remove has found.
+type RemovedFiles struct {
+	// HistoryBytes is about the bytes that the history needs to keep them.
+	HistoryBytes int64
+	// HasUnrestorable reports that some can't be restored, and Ordinary that some can.
+	HasUnrestorable, HasRestorable bool
 }
 
-// IsFinal reports whether dir names sessions or locks. Those can't be restored, because a restored
+// IsUnrestorable reports whether dir names sessions or locks. Those can't be restored, because a restored
 // entry has another token.
-func IsFinal(dir string) bool {
+func IsUnrestorable(dir string) bool {
 	return livestate.Requested(dir+"/**", livestate.Sessions) || livestate.Requested(dir+"/**", livestate.Locks)
 }
 
 // Remove deletes all files that exist below dir at one rev. It stops at a file that
 // was written since that rev. A new file stops it too if it has a Guard, and otherwise remains.
-func Remove(ctx context.Context, db *client.Client, dir, message string) (Done, error) {
+func Remove(ctx context.Context, db *client.Client, dir, message string) (Outcome, error) {
 	rev, err := db.Rev(ctx)
 	if err != nil {
-		return Done{}, err
+		return Outcome{}, err
 	}
-	var found Removed
-	done, err := removal(db, Side{dir, rev}, message, &found).run(ctx, db, Operation{"del", message})
-	done.Removed = found
+	var found RemovedFiles
+	done, err := removeChanges(db, Side{dir, rev}, message, &found).run(ctx, db, Operation{"del", message})
+	done.RemovedFiles = found
 	return done, err
 }
 
-// removal returns the changes of Remove. They describe their files in found.
-func removal(db *client.Client, dir Side, message string, found *Removed) changes {
+// removeChanges returns the changes of Remove. They describe their files in found.
+func removeChanges(db *client.Client, dir Side, message string, found *RemovedFiles) changeSource {
 	var opts []client.ReadOption
-	final := IsFinal(dir.Path)
+	final := IsUnrestorable(dir.Path)
 	if !final { // only its value shows whether a file is a session or a lock
 		opts = append(opts, client.NoValues())
 	}
 	return func(ctx context.Context, b *batch) error {
-		b.guard = Guard{Dir: dir.Path, Rev: dir.Rev}
-		*found = Removed{}
+		b.dirCond = DirCondition{Dir: dir.Path, Rev: dir.Rev}
+		*found = RemovedFiles{}
 		for f, err := range walkChanging(ctx, db, dir.Below(), dir.Rev, opts...) {
 			if err == nil {
 				if final && livestate.KindOf(f.Path, f.Value) != livestate.None {
-					found.Final = true
+					found.HasUnrestorable = true
 				} else {
-					found.Ordinary = true
+					found.HasRestorable = true
 				}
-				found.History += store.FileSize(f.Path, f.Message, f.Len) + int64(len(f.Path)+len(message)) + deletionCost
+				found.HistoryBytes += store.FileSize(f.Path, f.Message, f.Len) + int64(len(f.Path)+len(message)) + deletionCost
 				err = b.add(ctx, []client.Cond{b.expect(f.Path, &f)}, client.DelOp(f.Path))
 			}
 			if err != nil {

@@ -18,7 +18,7 @@ func TestPredictedSize(t *testing.T) {
 		for i := range 100 {
 			write(t, db, fmt.Sprintf("/d/old/%d/%d", i/2, i), "")
 		}
-		move := changes(func(ctx context.Context, b *batch) error {
+		move := changeSource(func(ctx context.Context, b *batch) error {
 			for i := range 100 {
 				from, to := fmt.Sprintf("/d/old/%d/%d", i/2, i), fmt.Sprintf("/d/new/%d/deep/%d", i/3, i)
 				conds := []client.Cond{b.expect(from, &client.File{Rev: 1 << 62}), b.expect(to, nil)}
@@ -28,10 +28,10 @@ func TestPredictedSize(t *testing.T) {
 			}
 			return nil
 		})
-		c := newChecker(db)
+		c := newBatchChecker(db)
 		send := func(ctx context.Context, t client.Txn) (int64, error) { return 0, c.check(ctx, t) }
 		for _, b := range []*batch{{send: send, sizes: c.sizes}, newBatch(db, Operation{})} {
-			b.size = 20 << 10
+			b.batchLimit = 20 << 10
 			if err := move.fill(t.Context(), b); err != nil {
 				t.Fatal(err)
 			}

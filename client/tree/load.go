@@ -11,22 +11,22 @@ import (
 	"github.com/doozer-store/doozer/client"
 )
 
-// Existing selects what a Loader does with a file that exists with another value.
-type Existing int
+// OverwritePolicy selects what a Loader does with a file that exists with another value.
+type OverwritePolicy int
 
 const (
-	// Refuse returns an *OtherError.
-	Refuse Existing = iota
-	// Keep leaves the file as it is.
-	Keep
-	// Replace gives the file the new value.
-	Replace
+	// RefuseExisting returns an *OtherValueError.
+	RefuseExisting OverwritePolicy = iota
+	// KeepExisting leaves the file as it is.
+	KeepExisting
+	// ReplaceExisting gives the file the new value.
+	ReplaceExisting
 )
 
-// OtherError reports that the file at Path exists with another value.
-type OtherError struct{ Path string }
+// OtherValueError reports that the file at Path exists with another value.
+type OtherValueError struct{ Path string }
 
-func (e *OtherError) Error() string { return e.Path + " already exists with another value" }
+func (e *OtherValueError) Error() string { return e.Path + " already exists with another value" }
 
 // maxReads limits the files that are read concurrently. maxTries limits how often a
 // transaction is rebuilt because another client has written one of its files.
@@ -35,18 +35,18 @@ const (
 	maxTries = 16
 )
 
-// Present describes what exists at a path.
-type Present struct {
-	Rev  int64        // of the file, or 0 if it does not exist
-	Same bool         // the file has the expected value
-	Err  error        // why the file can't exist: ErrIsDir or ErrBadPath
-	File *client.File // after dropValue; nil if it does not exist
+// LookupResult describes what exists at a path.
+type LookupResult struct {
+	Rev          int64        // of the file, or 0 if it does not exist
+	HasSameValue bool         // the file has the expected value
+	Err          error        // why the file can't exist: ErrIsDir or ErrBadPath
+	File         *client.File // after dropValue; nil if it does not exist
 }
 
 // Lookup looks up the paths of files, and compares the existing values with those in
 // files.
-func Lookup(ctx context.Context, db *client.Client, files []client.File) ([]Present, error) {
-	found := make([]Present, len(files))
+func Lookup(ctx context.Context, db *client.Client, files []client.File) ([]LookupResult, error) {
+	found := make([]LookupResult, len(files))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxReads)
 	for i, f := range files {
@@ -59,7 +59,7 @@ func Lookup(ctx context.Context, db *client.Client, files []client.File) ([]Pres
 			case err != nil:
 				return err
 			default:
-				found[i] = Present{Rev: now.Rev, Same: bytes.Equal(now.Value, f.Value), File: &now}
+				found[i] = LookupResult{Rev: now.Rev, HasSameValue: bytes.Equal(now.Value, f.Value), File: &now}
 				dropValue(&now)
 			}
 			return nil
@@ -72,25 +72,25 @@ func Lookup(ctx context.Context, db *client.Client, files []client.File) ([]Pres
 // Loader writes the files of a plan. If another client changes one of them meanwhile, it compares
 // them again.
 type Loader struct {
-	db       *client.Client
-	existing Existing
-	message  string
+	db      *client.Client
+	policy  OverwritePolicy
+	message string
 
 	// Done counts the written files. Same counts those that another client has given the
 	// value, and Kept those that keep another one.
-	Done       Done
+	Done       Outcome
 	Same, Kept int
 }
 
 // NewLoader returns a Loader for db.
-func NewLoader(db *client.Client, existing Existing, message string) *Loader {
-	return &Loader{db: db, existing: existing, message: message}
+func NewLoader(db *client.Client, existing OverwritePolicy, message string) *Loader {
+	return &Loader{db: db, policy: existing, message: message}
 }
 
 // Write writes the files of p, in one transaction if possible. Otherwise it checks them all first,
 // and calls progress after each batch. p must have no deletions.
 func (l *Loader) Write(ctx context.Context, p Plan, progress func()) (err error) {
-	l.Done, err = p.AtOnce(ctx, l.db, l.message, Guard{})
+	l.Done, err = p.AtOnce(ctx, l.db, l.message, DirCondition{})
 	if errors.Is(err, client.ErrRevMismatch) { // the store has accepted the size
 		var files []client.File
 		for d := range p.sorted {
@@ -102,7 +102,7 @@ func (l *Loader) Write(ctx context.Context, p Plan, progress func()) (err error)
 		return err
 	}
 	op := Operation{"load", l.message}
-	if err := changes(p.add).check(ctx, l.db, op); err != nil && !errors.Is(err, client.ErrRevMismatch) {
+	if err := changeSource(p.add).check(ctx, l.db, op); err != nil && !errors.Is(err, client.ErrRevMismatch) {
 		return err
 	}
 	send := func(ctx context.Context, t client.Txn) (int64, error) {
@@ -113,7 +113,7 @@ func (l *Loader) Write(ctx context.Context, p Plan, progress func()) (err error)
 		}
 		return l.Done.Revs[sent], nil
 	}
-	_, err = changes(p.add).sendBatches(ctx, l.db, &batch{send: send, op: op})
+	_, err = changeSource(p.add).sendBatches(ctx, l.db, &batch{send: send, op: op})
 	return err
 }
 
@@ -132,9 +132,9 @@ func (l *Loader) sendBatch(ctx context.Context, t client.Txn) error {
 // send sends t, and counts its files.
 func (l *Loader) send(ctx context.Context, t client.Txn) error {
 	rev, err := finishTxn(ctx, l.db, t)
-	l.Done.Failed = len(t.Do)
+	l.Done.FailedFiles = len(t.Do)
 	if err == nil {
-		l.Done.Failed = 0
+		l.Done.FailedFiles = 0
 		l.Done.Add(len(t.Do), rev)
 	}
 	return err
@@ -163,20 +163,20 @@ func (l *Loader) retry(ctx context.Context, files []client.File, message string)
 
 // transaction returns a transaction that writes the files that differ, on the
 // condition that they are still as found.
-func (l *Loader) transaction(files []client.File, found []Present) (t client.Txn, same, kept int, err error) {
+func (l *Loader) transaction(files []client.File, found []LookupResult) (t client.Txn, same, kept int, err error) {
 	for i, f := range files {
 		cond := client.Unchanged(f.Path, found[i].Rev)
 		switch {
 		case found[i].Err != nil:
 			return t, 0, 0, found[i].Err
-		case found[i].Same:
+		case found[i].HasSameValue:
 			same++
 			continue
 		case found[i].Rev == 0:
 			cond = client.Missing(f.Path)
-		case l.existing == Refuse:
-			return t, 0, 0, &OtherError{f.Path}
-		case l.existing == Keep:
+		case l.policy == RefuseExisting:
+			return t, 0, 0, &OtherValueError{f.Path}
+		case l.policy == KeepExisting:
 			kept++
 			continue
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 // load sets the files /d/000 to /d/count to loaded, with a plan that expects none of them.
-func load(t *testing.T, db *client.Client, existing Existing, count int) (*Loader, error) {
+func load(t *testing.T, db *client.Client, existing OverwritePolicy, count int) (*Loader, error) {
 	t.Helper()
 	l := NewLoader(db, existing, "why")
 	var p Plan
@@ -28,21 +28,21 @@ var loaded = strings.Repeat("x", 31<<10+500)
 // one failed.
 func TestLoad(t *testing.T) {
 	tests := []struct {
-		existing            Existing
+		existing            OverwritePolicy
 		written, same, kept int
 		value               string // final value of the file that had another value
 	}{
-		{Refuse, 191, 1, 0, "other"}, // six transactions; the seventh contains that file
-		{Keep, 298, 1, 1, "other"},
-		{Replace, 299, 1, 0, loaded},
+		{RefuseExisting, 191, 1, 0, "other"}, // six transactions; the seventh contains that file
+		{KeepExisting, 298, 1, 1, "other"},
+		{ReplaceExisting, 299, 1, 0, loaded},
 	}
 	for _, tt := range tests {
 		onNode(t, func(t *testing.T, db *client.Client) {
 			write(t, db, "/d/150", loaded)
 			write(t, db, "/d/200", "other")
 			l, err := load(t, db, tt.existing, 300)
-			other, refused := errors.AsType[*OtherError](err)
-			if refused != (tt.existing == Refuse) || refused && other.Path != "/d/200" || !refused && err != nil {
+			other, refused := errors.AsType[*OtherValueError](err)
+			if refused != (tt.existing == RefuseExisting) || refused && other.Path != "/d/200" || !refused && err != nil {
 				t.Errorf("%d: %v", tt.existing, err)
 			}
 			if l.Done.Files != tt.written || l.Same != tt.same || l.Kept != tt.kept {
@@ -85,7 +85,7 @@ func TestRevert(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			r, err := PlanRevert(ctx, "/**", Moment{DB: db, Rev: was}, Moment{DB: db, Rev: now}, func(f client.File) bool { return f.Path == "/d/007" })
+			r, err := PlanRevert(ctx, "/**", StateAt{DB: db, Rev: was}, StateAt{DB: db, Rev: now}, func(f client.File) bool { return f.Path == "/d/007" })
 			if err != nil {
 				t.Fatal(err)
 			}

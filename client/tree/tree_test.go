@@ -62,7 +62,7 @@ func TestRemove(t *testing.T) {
 		listed := write(t, db, "/dd", "stays")
 		ctx := t.Context()
 		b := newBatch(db, Operation{})
-		b.size = 128 * (2*len("/d/000") + store.MaxName)
+		b.batchLimit = 128 * (2*len("/d/000") + store.MaxName)
 		var err error
 		for i, path := range paths(t, db, "/d/**") {
 			if i == 200 {

@@ -14,9 +14,9 @@ import (
 // listedPerRead is about the number of files that a list yields for the cost of one Get.
 const listedPerRead = 8
 
-// Versions returns the files at m that have the given paths. A path that was missing or a
+// Versions returns the files at st that have the given paths. A path that was missing or a
 // directory has no entry. The caller needs neither the rights to other files nor their history.
-func (m Moment) Versions(ctx context.Context, paths []string) (map[string]*client.File, error) {
+func (st StateAt) Versions(ctx context.Context, paths []string) (map[string]*client.File, error) {
 	byDir := map[string][]string{}
 	for _, p := range paths {
 		byDir[path.Dir(p)] = append(byDir[path.Dir(p)], p)
@@ -27,17 +27,17 @@ func (m Moment) Versions(ctx context.Context, paths []string) (map[string]*clien
 		mu.Lock()
 		defer mu.Unlock()
 		files[f.Path] = &f
-		return m.Hold(&f)
+		return st.ReserveFiles(&f)
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxReads)
 	for dir, paths := range byDir {
-		if len(paths) >= maxReads && m.list(ctx, dir, paths, add) {
+		if len(paths) >= maxReads && st.list(ctx, dir, paths, add) {
 			continue
 		}
 		for _, p := range paths {
 			g.Go(func() error {
-				f, err := m.DB.Get(ctx, p, client.AtRev(m.Rev))
+				f, err := st.DB.Get(ctx, p, client.AtRev(st.Rev))
 				switch {
 				case err == nil:
 					return add(f)
@@ -54,13 +54,13 @@ func (m Moment) Versions(ctx context.Context, paths []string) (map[string]*clien
 
 // list calls add with the files in dir that have one of the paths, and reports whether it has
 // found all. It gives up after an error, or if single reads would be faster.
-func (m Moment) list(ctx context.Context, dir string, paths []string, add func(client.File) error) bool {
+func (st StateAt) list(ctx context.Context, dir string, paths []string, add func(client.File) error) bool {
 	wanted := make(map[string]bool, len(paths))
 	for _, p := range paths {
 		wanted[p] = true
 	}
 	left := listedPerRead * len(paths)
-	for f, err := range m.DB.Walk(ctx, path.Join(dir, "*"), client.AtRev(m.Rev), client.Limit(left)) {
+	for f, err := range st.DB.Walk(ctx, path.Join(dir, "*"), client.AtRev(st.Rev), client.Limit(left)) {
 		if err == nil && wanted[f.Path] {
 			err = add(f)
 		}

@@ -15,19 +15,19 @@ import (
 
 // NoteDeleted adds a note for the files below dir that are missing after u, because they were deleted
 // before its revs. It knows only the deletions that the history has, and ignores live state.
-func (c *Planner) NoteDeleted(ctx context.Context, now tree.Moment, u *Undo, dir string) error {
+func (pl *Planner) NoteDeleted(ctx context.Context, now tree.StateAt, u *Undo, dir string) error {
 	deleted := map[string]bool{}
-	log := c.LogOf(ctx, now.DB, fileset.Of(dir))
+	log := pl.LogOf(ctx, now.DB, fileset.Of(dir))
 	for ev, err := range log(client.To(now.Rev), client.NoValues(), client.Thinned(func(int64) {})) {
 		if err != nil {
 			return err
 		}
-		isLive := livestate.KindAt(ev.Path) != livestate.None || KindOf(&ev.File) != livestate.None
+		isLive := livestate.KindAt(ev.Path) != livestate.None || LiveKindOf(&ev.File) != livestate.None
 		if !ev.Del || isLive || ev.Rev >= u.Revs[0] {
 			delete(deleted, ev.Path)
 			continue
 		}
-		if err := now.Hold(&ev.File); err != nil {
+		if err := now.ReserveFiles(&ev.File); err != nil {
 			return err
 		}
 		deleted[ev.Path] = true

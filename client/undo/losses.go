@@ -24,30 +24,32 @@ type Change struct {
 	Author, Message string
 	Del             bool
 	// Earlier counts the author's earlier changes of this kind and file that are not listed. See
-	// Planner.MaxLosses.
+	// Planner.MaxOverwritten.
 	Earlier int
 
-	who string // the author as people see it
+	shownAuthor string // the author as people see it
 }
 
 func changeOf(f *client.File, del bool) Change {
 	credited, _ := etcdfile.Credit(f.Path, f.Author, f.Message)
-	return Change{Rev: f.Rev, Time: f.Time, Author: f.Author, Message: f.Message, Del: del, who: Who(credited)}
+	return Change{Rev: f.Rev, Time: f.Time, Author: f.Author, Message: f.Message, Del: del, shownAuthor: WithoutPort(credited)}
 }
 
 // replaces reports whether c can stand for an earlier change of its file.
-func (c Change) replaces(earlier Change) bool { return c.who == earlier.who && c.Del == earlier.Del }
+func (c Change) replaces(earlier Change) bool {
+	return c.shownAuthor == earlier.shownAuthor && c.Del == earlier.Del
+}
 
-// Losses has the changes that a plan discards, by path and oldest first.
-type Losses map[string][]Change
+// OverwrittenChanges has the changes that a plan discards, by path and oldest first.
+type OverwrittenChanges map[string][]Change
 
 // Harmless reports whether a revert of path discards only what its caller, who has that identity,
 // must have in mind: the caller's own changes, or the last change of the one file at path.
-func (l Losses) Harmless(path, identity string) bool {
-	if last := l[path]; len(l) == 1 && len(last) == 1 && last[0].Earlier == 0 {
+func (o OverwrittenChanges) Harmless(path, identity string) bool {
+	if last := o[path]; len(o) == 1 && len(last) == 1 && last[0].Earlier == 0 {
 		return true
 	}
-	for _, changes := range l {
+	for _, changes := range o {
 		if slices.ContainsFunc(changes, func(c Change) bool { return identity == "" || c.Author != identity }) {
 			return false
 		}
@@ -62,19 +64,19 @@ type conflict struct {
 	until int64        // the rev that has ended that state, or 0 if it is current
 }
 
-// fewLogs limits the logs that are read for the conflicts of a plan. Each costs the node a scan of
+// maxLogs limits the logs that are read for the conflicts of a plan. Each costs the node a scan of
 // its history.
-const fewLogs = 16
+const maxLogs = 16
 
-// readLosses returns the changes of conflicts up to now, except at the revs in undone. The
+// readOverwritten returns the changes of conflicts up to now, except at the revs in undone. The
 // conflicts were found among the files of scope.
-func (c *Planner) readLosses(ctx context.Context, now tree.Moment, scope []fileset.Files, conflicts map[string]conflict, undone tree.Revs) (Losses, error) {
+func (pl *Planner) readOverwritten(ctx context.Context, now tree.StateAt, scope []fileset.Files, conflicts map[string]conflict, undone tree.Revs) (OverwrittenChanges, error) {
 	if len(conflicts) == 0 {
 		return nil, nil
 	}
-	r := &lossReader{c, now, conflicts, undone, Losses{}}
+	r := &overwriteReader{pl, now, conflicts, undone, OverwrittenChanges{}}
 	paths := slices.Sorted(maps.Keys(conflicts))
-	denied, err := r.read(ctx, around(paths))
+	denied, err := r.read(ctx, coveringGlobs(paths))
 	if denied && err == nil { // the caller may read only a part of a directory
 		_, err = r.read(ctx, scope)
 	}
@@ -85,7 +87,7 @@ func (c *Planner) readLosses(ctx context.Context, now tree.Moment, scope []files
 	// have its part. Nothing else names the author of a deletion.
 	var own []fileset.Files
 	for _, path := range paths {
-		if len(paths) > fewLogs && len(own) < fewLogs && conflicts[path].lacksDeletion(r.lost[path]) {
+		if len(paths) > maxLogs && len(own) < maxLogs && conflicts[path].lacksDeletion(r.overwritten[path]) {
 			own = append(own, fileset.Files{Globs: []string{path}})
 		}
 	}
@@ -93,14 +95,14 @@ func (c *Planner) readLosses(ctx context.Context, now tree.Moment, scope []files
 		return nil, err
 	}
 	for path, found := range conflicts {
-		r.lost[path] = found.addTo(r.lost[path])
+		r.overwritten[path] = found.completeLog(r.overwritten[path])
 	}
-	return r.lost, nil
+	return r.overwritten, nil
 }
 
-// around returns up to fewLogs files and directories that contain all paths, and are as deep as
+// coveringGlobs returns up to maxLogs files and directories that contain all paths, and are as deep as
 // possible. The paths are in byte order.
-func around(paths []string) []fileset.Files {
+func coveringGlobs(paths []string) []fileset.Files {
 	best := []fileset.Files{fileset.Of("/")}
 	for depth, deeper := 1, true; deeper; depth++ {
 		deeper = false
@@ -113,7 +115,7 @@ func around(paths []string) []fileset.Files {
 			if next == nil || next[len(next)-1].Globs[0] != glob {
 				next = append(next, fileset.Files{Globs: []string{glob}})
 			}
-			if len(next) > fewLogs {
+			if len(next) > maxLogs {
 				return best
 			}
 		}
@@ -122,17 +124,17 @@ func around(paths []string) []fileset.Files {
 	return best
 }
 
-// lossReader collects the changes of conflicts from logs.
-type lossReader struct {
+// overwriteReader collects the changes of conflicts from logs.
+type overwriteReader struct {
 	*Planner
-	now       tree.Moment
-	conflicts map[string]conflict
-	undone    tree.Revs
-	lost      Losses
+	now         tree.StateAt
+	conflicts   map[string]conflict
+	undone      tree.Revs
+	overwritten OverwrittenChanges
 }
 
 // read adds the changes in the logs of sets. It skips a log that is denied, and reports that.
-func (r *lossReader) read(ctx context.Context, sets []fileset.Files) (denied bool, _ error) {
+func (r *overwriteReader) read(ctx context.Context, sets []fileset.Files) (denied bool, _ error) {
 	first := r.now.Rev
 	for _, found := range r.conflicts {
 		first = min(first, found.since)
@@ -152,7 +154,7 @@ func (r *lossReader) read(ctx context.Context, sets []fileset.Files) (denied boo
 	return denied, nil
 }
 
-func (r *lossReader) readLog(log logFunc, from int64) error {
+func (r *overwriteReader) readLog(log logFunc, from int64) error {
 	for ev, err := range log(client.From(from), client.To(r.now.Rev), client.NoValues(), client.Thinned(func(int64) {})) {
 		if err == nil {
 			err = r.add(&ev)
@@ -165,25 +167,25 @@ func (r *lossReader) readLog(log logFunc, from int64) error {
 }
 
 // add records a change if it is lost, and newer than those that other logs had for its file.
-func (r *lossReader) add(ev *client.Event) error {
+func (r *overwriteReader) add(ev *client.Event) error {
 	found, ok := r.conflicts[ev.Path]
 	if _, isUndone := slices.BinarySearch(r.undone, ev.Rev); !ok || ev.Rev < found.since || isUndone {
 		return nil
 	}
-	changes := r.lost[ev.Path]
+	changes := r.overwritten[ev.Path]
 	if len(changes) > 0 && ev.Rev <= changes[len(changes)-1].Rev {
 		return nil
 	}
 	change := changeOf(&ev.File, ev.Del)
-	if room := r.MaxLosses / len(r.conflicts); r.MaxLosses > 0 && len(changes) > room {
+	if room := r.MaxOverwritten / len(r.conflicts); r.MaxOverwritten > 0 && len(changes) > room {
 		if i := slices.IndexFunc(changes[room:], change.replaces); i >= 0 {
 			change.Earlier = changes[room+i].Earlier + 1
-			r.lost[ev.Path] = append(slices.Delete(changes, room+i, room+i+1), change)
+			r.overwritten[ev.Path] = append(slices.Delete(changes, room+i, room+i+1), change)
 			return nil
 		}
 	}
-	r.lost[ev.Path] = append(changes, change)
-	return r.now.Hold(&ev.File)
+	r.overwritten[ev.Path] = append(changes, change)
+	return r.now.ReserveFiles(&ev.File)
 }
 
 // lacksDeletion reports whether the file was deleted by a change that the log lacks.
@@ -196,8 +198,8 @@ func (c conflict) lacksDeletion(logged []Change) bool {
 	return c.file == nil
 }
 
-// addTo adds the change that has made c.file, if the log lacks it.
-func (c conflict) addTo(logged []Change) []Change {
+// completeLog adds the change that has made c.file, if the log lacks it.
+func (c conflict) completeLog(logged []Change) []Change {
 	switch {
 	case c.lacksDeletion(logged):
 		return append(logged, Change{Del: true})

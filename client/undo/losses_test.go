@@ -18,14 +18,14 @@ func TestAround(t *testing.T) {
 		paths, want []string
 	}{
 		{"few files", []string{"/a", "/b/c/d"}, []string{"/a", "/b/c/d"}},
-		{"as many files as logs", numbered("/app/%02d", fewLogs), numbered("/app/%02d", fewLogs)},
-		{"one file more", numbered("/app/db/%02d", fewLogs+1), []string{"/app/db/**"}},
-		{"a file beside a full directory", append(numbered("/app/%02d", fewLogs), "/b"), []string{"/app/**", "/b"}},
-		{"many directories", numbered("/app/%02d/f", fewLogs+1), []string{"/app/**"}},
-		{"many at the top", numbered("/%02d", fewLogs+1), []string{"/**"}},
+		{"as many files as logs", numbered("/app/%02d", maxLogs), numbered("/app/%02d", maxLogs)},
+		{"one file more", numbered("/app/db/%02d", maxLogs+1), []string{"/app/db/**"}},
+		{"a file beside a full directory", append(numbered("/app/%02d", maxLogs), "/b"), []string{"/app/**", "/b"}},
+		{"many directories", numbered("/app/%02d/f", maxLogs+1), []string{"/app/**"}},
+		{"many at the top", numbered("/%02d", maxLogs+1), []string{"/**"}},
 	} {
 		var got []string
-		for _, files := range around(tt.paths) {
+		for _, files := range coveringGlobs(tt.paths) {
 			got = append(got, files.Globs...)
 		}
 		if !slices.Equal(got, tt.want) {
@@ -38,17 +38,17 @@ func TestHarmless(t *testing.T) {
 	ann, bob := Change{Author: "ann"}, Change{Author: "bob"}
 	for _, tt := range []struct {
 		name     string
-		changes  Losses
+		changes  OverwrittenChanges
 		identity string
 		want     bool
 	}{
 		{"nothing", nil, "ann", true},
-		{"the caller's changes", Losses{"/app/a": {ann, ann}, "/app/b": {ann}}, "ann", true},
-		{"the last change of the named file", Losses{"/app": {bob}}, "ann", true},
-		{"two changes of that file", Losses{"/app": {bob, bob}}, "ann", false},
-		{"one that stands for two", Losses{"/app": {{Author: "bob", Earlier: 1}}}, "ann", false},
-		{"another author below the path", Losses{"/app/a": {bob}}, "ann", false},
-		{"a caller without an identity", Losses{"/app/a": {{}}}, "", false},
+		{"the caller's changes", OverwrittenChanges{"/app/a": {ann, ann}, "/app/b": {ann}}, "ann", true},
+		{"the last change of the named file", OverwrittenChanges{"/app": {bob}}, "ann", true},
+		{"two changes of that file", OverwrittenChanges{"/app": {bob, bob}}, "ann", false},
+		{"one that stands for two", OverwrittenChanges{"/app": {{Author: "bob", Earlier: 1}}}, "ann", false},
+		{"another author below the path", OverwrittenChanges{"/app/a": {bob}}, "ann", false},
+		{"a caller without an identity", OverwrittenChanges{"/app/a": {{}}}, "", false},
 	} {
 		if got := tt.changes.Harmless("/app", tt.identity); got != tt.want {
 			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)

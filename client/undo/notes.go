@@ -23,18 +23,18 @@ const (
 	KeptNeeded                // Paths, Live
 	KeptSequence              // Paths
 	PartOfChange              // Revs, Whole
-	PartsLost                 // Revs
+	PartsMissing              // Revs
 	Unfinished                // Revs
 	DeletedEarlier            // Paths
 )
 
 // Note is something that a plan leaves out.
 type Note struct {
-	Kind        NoteKind
-	Paths       []string
-	Files       int
-	Live        []livestate.Kind
-	Revs, Whole tree.Revs
+	Kind          NoteKind
+	Paths         []string
+	Files         int
+	Live          []livestate.Kind
+	Revs, AllRevs tree.Revs
 }
 
 // Omits reports whether n names something that the plan is known to leave out. The other notes say
@@ -68,8 +68,8 @@ func (n Note) String() string {
 	case DeletedEarlier:
 		return "omitted what was deleted earlier: " + SomeAndMore(n.Paths, 3)
 	case PartOfChange:
-		return partOf(n.Revs, n.Whole)
-	case PartsLost:
+		return partOf(n.Revs, n.AllRevs)
+	case PartsMissing:
 		return partOf(n.Revs, nil)
 	}
 	return fmt.Sprintf("found no end of the change of rev %s: it may have stopped halfway", n.Revs)
@@ -88,9 +88,9 @@ type Cause int
 
 // The causes, with the fields that they set besides Revs.
 const (
-	LostChanges Cause = iota + 1
-	LostRev           // it may have been a heartbeat
-	LostVersion       // Path
+	ChangesNotInHistory Cause = iota + 1
+	RevNotInHistory           // it may have been a heartbeat
+	VersionNotInHistory       // Path
 	NoneWritable
 	MayHideFiles // Author, Globs
 	OnlyAPart    // Whole, unless parts are lost
@@ -98,27 +98,27 @@ const (
 
 // Refusal is the error of an undo that might take back only a part of a change.
 type Refusal struct {
-	Cause        Cause
-	Revs, Whole  tree.Revs
-	Path, Author string
+	Cause         Cause
+	Revs, AllRevs tree.Revs
+	Path, Author  string
 	// Globs match the files that the caller can see.
 	Globs []string
 }
 
 func (r *Refusal) Error() string {
 	switch r.Cause {
-	case LostChanges:
+	case ChangesNotInHistory:
 		return fmt.Sprintf("the history may have lost changes of rev %s", r.Revs)
-	case LostRev:
+	case RevNotInHistory:
 		return fmt.Sprintf("the history doesn't have rev %s, which may have been a heartbeat", r.Revs)
-	case LostVersion:
+	case VersionNotInHistory:
 		return fmt.Sprintf("the history doesn't have %s as it was before rev %s", r.Path, r.Revs)
 	case NoneWritable:
 		return fmt.Sprintf("rev %s has changed no file that you may write", r.Revs)
 	case MayHideFiles:
 		return fmt.Sprintf("rev %s is by %s, and may have changed files that you can't read", r.Revs, r.Author)
 	}
-	return partOf(r.Revs, r.Whole)
+	return partOf(r.Revs, r.AllRevs)
 }
 
 // FirstAndMore names the first path, and counts the others.

@@ -31,11 +31,11 @@ func (s *series) complete() bool { return len(s.revs) == s.parts }
 // change may just have stopped halfway.
 func (s *series) hasGap() bool { return slices.Max(slices.Collect(maps.Keys(s.revs))) > len(s.revs) }
 
-// allSeries has the series to which some revs belong.
-type allSeries map[seriesID]*series
+// seriesSet has the series to which some revs belong.
+type seriesSet map[seriesID]*series
 
 // add records the mark of ev, if it has one. It begins another series only if isNew is set.
-func (all allSeries) add(ev *client.Event, isNew bool) {
+func (all seriesSet) add(ev *client.Event, isNew bool) {
 	r := tree.ParseReason(ev.Message)
 	if r.Part == 0 && r.Continues == "" {
 		return
@@ -44,7 +44,7 @@ func (all allSeries) add(ev *client.Event, isNew bool) {
 		r.Part = 1
 		r.First = ev.Rev
 	}
-	id := seriesID{r.First, Who(ev.Author)}
+	id := seriesID{r.First, WithoutPort(ev.Author)}
 	if all[id] == nil && isNew {
 		all[id] = &series{revs: map[int]int64{}}
 	}
@@ -57,7 +57,7 @@ func (all allSeries) add(ev *client.Event, isNew bool) {
 }
 
 // firstIncomplete returns the first rev of the series that lack a part, or 0.
-func (all allSeries) firstIncomplete() (first int64) {
+func (all seriesSet) firstIncomplete() (first int64) {
 	for id, s := range all {
 		if !s.complete() && (first == 0 || id.first < first) {
 			first = id.first
@@ -67,13 +67,13 @@ func (all allSeries) firstIncomplete() (first int64) {
 }
 
 // findParts searches the log of scope for the parts that the series lack.
-func (c *Planner) findParts(ctx context.Context, now tree.Moment, all allSeries, scope []fileset.Files) error {
+func (pl *Planner) findParts(ctx context.Context, now tree.StateAt, all seriesSet, scope []fileset.Files) error {
 	for _, files := range scope {
 		first := all.firstIncomplete()
 		if first == 0 || first > now.Rev {
 			break
 		}
-		log := c.LogOf(ctx, now.DB, files)
+		log := pl.LogOf(ctx, now.DB, files)
 		for ev, err := range log(client.From(first), client.To(now.Rev), client.NoValues(), client.Thinned(func(int64) {})) {
 			if errors.Is(err, client.ErrTooLate) || errors.Is(err, client.ErrDenied) { // the series stays incomplete
 				break
@@ -92,7 +92,7 @@ func (c *Planner) findParts(ctx context.Context, now tree.Moment, all allSeries,
 
 // compare returns the revs of the series that are not in named, and a note for each series that
 // isn't wholly in it.
-func (all allSeries) compare(named tree.Revs) (others tree.Revs, notes []Note) {
+func (all seriesSet) compare(named tree.Revs) (others tree.Revs, notes []Note) {
 	for _, s := range all {
 		whole := tree.Revs(slices.Sorted(maps.Values(s.revs)))
 		var part tree.Revs
@@ -104,11 +104,11 @@ func (all allSeries) compare(named tree.Revs) (others tree.Revs, notes []Note) {
 			}
 		}
 		if s.hasGap() {
-			notes = append(notes, Note{Kind: PartsLost, Revs: whole})
+			notes = append(notes, Note{Kind: PartsMissing, Revs: whole})
 			continue
 		}
 		if len(part) < len(whole) {
-			notes = append(notes, Note{Kind: PartOfChange, Revs: part, Whole: whole})
+			notes = append(notes, Note{Kind: PartOfChange, Revs: part, AllRevs: whole})
 		}
 		if !s.complete() {
 			notes = append(notes, Note{Kind: Unfinished, Revs: whole})

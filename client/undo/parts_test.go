@@ -30,7 +30,7 @@ func TestCompareWithParts(t *testing.T) {
 		{"all parts", []client.Event{first, second, last}, tree.Revs{10, 12, 15}, nil, nil},
 		{
 			"one part", []client.Event{first, second, last}, tree.Revs{12}, tree.Revs{10, 15},
-			[]Note{{Kind: PartOfChange, Revs: tree.Revs{12}, Whole: tree.Revs{10, 12, 15}}},
+			[]Note{{Kind: PartOfChange, Revs: tree.Revs{12}, AllRevs: tree.Revs{10, 12, 15}}},
 		},
 		{
 			"stopped halfway", []client.Event{first, second}, tree.Revs{10, 12}, nil,
@@ -38,14 +38,14 @@ func TestCompareWithParts(t *testing.T) {
 		},
 		{
 			"a part is not in the history", []client.Event{first, last}, tree.Revs{10, 15}, nil,
-			[]Note{{Kind: PartsLost, Revs: tree.Revs{10, 15}}},
+			[]Note{{Kind: PartsMissing, Revs: tree.Revs{10, 15}}},
 		},
 		{
 			"another author has written the last mark", []client.Event{first, second, forged}, tree.Revs{10, 12}, nil,
 			[]Note{{Kind: Unfinished, Revs: tree.Revs{10, 12}}},
 		},
 	} {
-		all := allSeries{}
+		all := seriesSet{}
 		for _, isNamed := range []bool{true, false} { // a planner reads the named revs first
 			for _, ev := range tt.log {
 				if slices.Contains(tt.named, ev.Rev) == isNamed {

@@ -86,19 +86,19 @@ func TestRealNothingSilent(t *testing.T) {
 // longHolder has a lock whose TTL outlasts all outages of loseStore.
 const longHolder = "lock --ttl 10m mine -- sleep 600"
 
-// background is a verb of loseStore.
-type background struct {
+// backgroundVerb is a verb of loseStore.
+type backgroundVerb struct {
 	stderr output.Buffer
 	status chan int
 	ended  time.Time // set before status is sent
 }
 
 // startAll runs command lines until the test ends. The stdin of load has a step, and stays open.
-func startAll(s scene, lines []string) map[string]*background {
+func startAll(s scene, lines []string) map[string]*backgroundVerb {
 	const step = `{"follow":"/copy/**","cluster":"00","epoch":1}` + "\n" + `{"complete":1}` + "\n"
-	all := map[string]*background{}
+	all := map[string]*backgroundVerb{}
 	for _, line := range lines {
-		b := &background{status: make(chan int, 1)}
+		b := &backgroundVerb{status: make(chan int, 1)}
 		all[line] = b
 		s.start(func(ctx context.Context) error {
 			var in io.Reader = strings.NewReader("")
@@ -126,7 +126,7 @@ func loseStore(s scene, lines []string) {
 	all := startAll(s, lines)
 	node := s.Cluster.Nodes()[0]
 	outage, back := regexp.MustCompile(`waiting for the store`), regexp.MustCompile(`the (store|session) is back`)
-	hasLines := func(b *background, outages, returns int) bool {
+	hasLines := func(b *backgroundVerb, outages, returns int) bool {
 		text := b.stderr.String()
 		return len(outage.FindAllString(text, -1)) == outages && len(back.FindAllString(text, -1)) == returns
 	}
@@ -174,7 +174,7 @@ func loseStore(s scene, lines []string) {
 			if status != want || lasted < 30*time.Second || !isExplained {
 				s.Errorf("%s: status %d after %v, stderr:\n%s", line, status, lasted, &b.stderr)
 			}
-		case <-time.After(30*time.Second + clitest.Late):
+		case <-time.After(30*time.Second + clitest.TimeoutSlack):
 			s.Errorf("%s still runs; stderr:\n%s", line, &b.stderr)
 		}
 	}

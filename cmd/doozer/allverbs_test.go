@@ -404,7 +404,7 @@ func TestSavedText(t *testing.T) {
 		for form, save := range map[string]func(string) string{
 			"no last line end": strings.TrimSpace,
 			"mark, CR LF":      func(text string) string { return "\ufeff" + crlf(text) },
-			"UTF-16LE, CR LF":  func(text string) string { return clitest.Saved(crlf(text), binary.LittleEndian, true) },
+			"UTF-16LE, CR LF":  func(text string) string { return clitest.EncodeUTF16(crlf(text), binary.LittleEndian, true) },
 		} {
 			for _, u := range slices.Concat(slices.Collect(maps.Values(rows))...) {
 				saveAs(t, "in/web", save(u.text))

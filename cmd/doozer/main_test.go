@@ -80,7 +80,7 @@ func TestStdoutFails(t *testing.T) {
 		for _, tt := range tests {
 			for _, verb := range [][]string{{"get", "/a"}, {"watch", "/**", "--from", "11"}, {"find", "/**"}} {
 				var stderr bytes.Buffer
-				status := n.Run(t.Context(), append([]string{"-a", n.Addr}, verb...), nil, strings.NewReader(""), clitest.Failing{Err: tt.err}, &stderr)
+				status := n.Run(t.Context(), append([]string{"-a", n.Addr}, verb...), nil, strings.NewReader(""), clitest.FailingWriter{Err: tt.err}, &stderr)
 				if status != tt.status || (stderr.Len() == 0) != (status == cli.StatusDone) {
 					t.Errorf("%v, %v: status %d, stderr %q", verb, tt.err, status, &stderr)
 				}
@@ -90,7 +90,7 @@ func TestStdoutFails(t *testing.T) {
 		n.Do("", "set", "/a", "y")
 		var stderr bytes.Buffer
 		status := n.Run(t.Context(), []string{"-a", n.Addr, "diff", "/a", "--rev", "11"},
-			nil, strings.NewReader(""), clitest.Failing{Err: syscall.ENOSPC}, &stderr)
+			nil, strings.NewReader(""), clitest.FailingWriter{Err: syscall.ENOSPC}, &stderr)
 		if status != cli.StatusError || !strings.Contains(stderr.String(), "no space left") {
 			t.Errorf("diff: status %d, stderr %q", status, &stderr)
 		}
@@ -142,7 +142,7 @@ func TestMinority(t *testing.T) {
 	for name, stop := range map[string]func(*doozertest.Node){"frozen": (*doozertest.Node).Freeze, "killed": (*doozertest.Node).Crash} {
 		for _, leaderStays := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, leader stays %v", name, leaderStays), func(t *testing.T) {
-				program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+				program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 					c := n.Cluster
 					n.Addr = c.URI()
 					n.Write(t, "/a", "here")
@@ -224,7 +224,7 @@ func minority(t *testing.T, n *clitest.Node, third *doozertest.Node) {
 // TestFailover checks that the death of the leader causes only a short delay for
 // running verbs and for new ones.
 func TestFailover(t *testing.T) {
-	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+	program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 		n.Addr = n.Cluster.URI()
 		n.Write(t, "/f/before", "x")
 		w := n.Start(t, "watch", "/f/*", "--snapshot")

@@ -9,7 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/server/access"
 )
@@ -23,8 +23,8 @@ func completeNames(c *cli.Env, root *cobra.Command) {
 	base := func(f client.File) string { return path.Base(f.Path) }
 	identities := c.CompleteName(access.Dir+"/*", base)
 	nodes := c.CompleteName("/ctl/node/*/name", func(f client.File) string { return string(f.Value) })
-	locks := c.CompleteName(line.Root+"/**/conf", func(f client.File) string {
-		return strings.TrimPrefix(path.Dir(f.Path), line.Root+"/")
+	locks := c.CompleteName(lockqueue.Root+"/**/conf", func(f client.File) string {
+		return strings.TrimPrefix(path.Dir(f.Path), lockqueue.Root+"/")
 	})
 	groups := c.CompleteName(failover.Paths("*").Conf(), func(f client.File) string { return path.Base(path.Dir(f.Path)) })
 	servers := func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {

@@ -19,7 +19,7 @@ func TestReference(t *testing.T) {
 	root := root(cli.New(nil, strings.NewReader(""), io.Discard, io.Discard))
 	var index, verbs strings.Builder
 	shared := map[string][]string{}
-	for _, group := range groups {
+	for _, group := range helpGroups {
 		index.WriteString("\n" + reference.Head(group.title, "purpose"))
 		fmt.Fprintf(&verbs, "\n## %s\n", group.title)
 		for _, verb := range root.Commands() {
@@ -117,7 +117,7 @@ func topicSections(t *testing.T, shared map[string][]string) (sections string) {
 
 func rightsTable() string {
 	table := reference.Head("commands", "rights")
-	for _, n := range needs {
+	for _, n := range rightsOfVerbs {
 		verbs := reference.Code(strings.ReplaceAll(n.verbs, ", ", "`, `"))
 		rights := reference.Code(n.rights)
 		if n.when != "" {

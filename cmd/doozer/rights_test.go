@@ -141,11 +141,11 @@ func TestRealRights(t *testing.T) {
 	}
 	r.startOthers(c)
 	for _, u := range uses {
-		i := slices.IndexFunc(needs, func(n verbRights) bool { return strings.TrimSuffix(n.verbs+": "+n.when, ": ") == u.row })
+		i := slices.IndexFunc(rightsOfVerbs, func(n verbRights) bool { return strings.TrimSuffix(n.verbs+": "+n.when, ": ") == u.row })
 		if i < 0 {
 			t.Fatalf("needs has no row %q", u.row)
 		}
-		text := needs[i].rights
+		text := rightsOfVerbs[i].rights
 		if strings.Contains(u.line, " held") {
 			text = strings.ReplaceAll(text, "NAME", "held")
 		}
@@ -226,20 +226,20 @@ func (r *rightsTest) run(u use, rights []string) (ok bool, stderr string) {
 	}
 	ctx, cancel := context.WithTimeout(r.t.Context(), clitest.Patience)
 	defer cancel()
-	out, errs := &cue{text: u.until, seen: cancel}, &cue{text: "denied", seen: cancel}
+	out, errs := &cueBuffer{text: u.until, seen: cancel}, &cueBuffer{text: "denied", seen: cancel}
 	args := append([]string{"-a", key, "--timeout", clitest.Patience.String()}, r.words(u.line)...)
 	status := program.Run(ctx, args, os.Environ(), strings.NewReader(u.stdin), out, errs)
 	return status == u.status && strings.Contains(out.String(), u.until), errs.String()
 }
 
-// cue is a buffer that calls seen when it contains text, unless text is empty.
-type cue struct {
+// cueBuffer is a buffer that calls seen when it contains text, unless text is empty.
+type cueBuffer struct {
 	output.Buffer
 	text string
 	seen func()
 }
 
-func (c *cue) Write(p []byte) (int, error) {
+func (c *cueBuffer) Write(p []byte) (int, error) {
 	n, err := c.Buffer.Write(p)
 	if c.text != "" && strings.Contains(c.String(), c.text) {
 		c.seen()

@@ -56,7 +56,7 @@ func TestColor(t *testing.T) {
 
 // TestStatusOnTerminal checks the width and the color of status while nodes fail.
 func TestStatusOnTerminal(t *testing.T) {
-	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+	program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 		check := func(color cli.Color, problems int) {
 			t.Helper()
 			for _, columns := range []uint16{60, 80} {

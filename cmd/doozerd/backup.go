@@ -60,8 +60,8 @@ Both can be restored, and have the exit status 0.`,
 			for _, n := range h.Nodes {
 				nodes = append(nodes, n.Name)
 			}
-			table(p.stdout, [][2]string{
-				{"backup", fmt.Sprintf("%s, %d bytes", wholeIf(!h.Salvaged), h.Size)},
+			printTable(p.stdout, [][2]string{
+				{"backup", fmt.Sprintf("%s, %d bytes", verifyVerdict(!h.Salvaged), h.Size)},
 				{"cluster", fmt.Sprintf("%s, epoch %d, nodes %s", h.Cluster, h.Epoch, strings.Join(nodes, ", "))},
 				{"files", strconv.FormatInt(h.Files, 10)},
 				{"rev", fmt.Sprintf("%d of %s", h.Rev, formatTime(h.Time))},
@@ -81,15 +81,15 @@ func (p *program) verifyArchive(dir string) error {
 		return err
 	}
 	p.warn(a.Warnings)
-	table(p.stdout, [][2]string{{"archive", fmt.Sprintf("%s, %d backups and %d changes", wholeIf(len(a.Warnings) == 0), a.Backups, a.Changes)}})
+	printTable(p.stdout, [][2]string{{"archive", fmt.Sprintf("%s, %d backups and %d changes", verifyVerdict(len(a.Warnings) == 0), a.Backups, a.Changes)}})
 	for _, r := range a.Ranges {
-		table(p.stdout, [][2]string{{"revs", fmt.Sprintf("%d to %d, %s to %s", r.From, r.To, formatTime(r.Since), formatTime(r.Until))}})
+		printTable(p.stdout, [][2]string{{"revs", fmt.Sprintf("%d to %d, %s to %s", r.From, r.To, formatTime(r.Since), formatTime(r.Until))}})
 	}
 	return nil
 }
 
-// wholeIf returns the verdict of verify for data that can be restored.
-func wholeIf(whole bool) string {
+// verifyVerdict returns the verdict of verify for data that can be restored.
+func verifyVerdict(whole bool) string {
 	if whole {
 		return "whole"
 	}
@@ -116,7 +116,7 @@ func (p *program) tuneRestoreGC(from string) (loaded, done func()) {
 		enable()
 		return tuneGC(p.env, 0)
 	})
-	loaded = func() { tuner().started() }
+	loaded = func() { tuner().endStartup() }
 	if isArchive(from) {
 		loaded()
 	}
@@ -147,7 +147,7 @@ func onlyFlags(remedy string) cobra.PositionalArgs {
 
 func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-func table(out io.Writer, rows [][2]string) {
+func printTable(out io.Writer, rows [][2]string) {
 	for _, r := range rows {
 		fmt.Fprintf(out, "%-8s %s\n", r[0], r[1])
 	}
@@ -200,7 +200,7 @@ revoked. Name the identities that you have revoked after that in --revoke.`,
 			loaded, done := p.tuneRestoreGC(r.From)
 			defer done()
 			r.OnLoaded = loaded
-			var out *restore.Restored
+			var out *restore.Result
 			err = p.interruptible(func(ctx context.Context) (err error) {
 				out, err = restore.FromBackup(ctx, r)
 				return err
@@ -228,7 +228,7 @@ revoked. Name the identities that you have revoked after that in --revoke.`,
 }
 
 // warnIncomplete names what may be missing, and the damaged files of an archive that were skipped.
-func (p *program) warnIncomplete(out *restore.Restored) {
+func (p *program) warnIncomplete(out *restore.Result) {
 	p.warn(out.Warnings)
 	for _, err := range out.Damaged {
 		fmt.Fprintf(p.stderr, "doozerd: %v; skipped, because this state does not need it\n", err)
@@ -241,13 +241,13 @@ func (p *program) warn(warnings []string) {
 	}
 }
 
-func (p *program) printRestored(r *restore.Restored, dir string, isCopy bool) {
+func (p *program) printRestored(r *restore.Result, dir string, isCopy bool) {
 	flags := "its usual --node FILE or flags"
 	if isCopy { // the usual ones have the addresses of the original
 		flags = "--insecure, which serves every user of this machine; " +
 			"beside another node, also choose free ports with --listen, --peer-listen and --web"
 	}
-	table(p.stdout, [][2]string{
+	printTable(p.stdout, [][2]string{
 		{"restored", fmt.Sprintf("%d files, as of %s", r.Files, formatTime(r.Time))},
 		{"rev", fmt.Sprintf("%d: every rev is higher by %d", r.Rev, r.Risen)},
 		{"epoch", strconv.FormatUint(r.Epoch, 10)},
@@ -278,7 +278,7 @@ func (p *program) printLiveState(l *restore.LiveState) {
 }
 
 // printAccess lists what stays revoked, and the identities that remain.
-func (p *program) printAccess(r *restore.Restored) {
+func (p *program) printAccess(r *restore.Result) {
 	if len(r.Revoked) > 0 {
 		fmt.Fprintf(p.stdout, "\nThese were revoked after --to, and stay revoked:\n  %s\n", strings.Join(r.Revoked, "\n  "))
 		fmt.Fprintf(p.stdout, "To give rights back, or a deleted identity with its credentials, run this after the start:\n"+
@@ -410,7 +410,7 @@ func recoveryVerdict(r *restore.Recovery, lost []string) string {
 }
 
 func (p *program) printRecovery(r *restore.Recovery, into string, lost []string) {
-	table(p.stdout, [][2]string{
+	printTable(p.stdout, [][2]string{
 		{"node", r.Name},
 		{"log", fmt.Sprintf("ends at term %d, index %d", r.Term, r.Index)},
 		{"rev", fmt.Sprintf("%d of %s", r.Rev, r.Time.Format(time.RFC3339Nano))},

@@ -72,19 +72,19 @@ func (p *program) addNodeFlags(flags *pflag.FlagSet) {
 		f.StringVar(&c.Etcd, "etcd", "", "`address` for programs written for etcd (default: none)")
 	})
 	flags.VisitAll(func(f *pflag.Flag) {
-		f.Value = &optional{Value: f.Value}
+		f.Value = &optionalValue{Value: f.Value}
 		f.DefValue = f.Value.String()
 	})
 }
 
-// optional is the value of a flag that keeps its default if it is set to an empty
+// optionalValue is the value of a flag that keeps its default if it is set to an empty
 // text. Templates and scripts produce those for variables without a value.
-type optional struct {
+type optionalValue struct {
 	pflag.Value
 	set bool // to a text that is not empty
 }
 
-func (o *optional) Set(text string) error {
+func (o *optionalValue) Set(text string) error {
 	if strings.TrimSpace(text) == "" {
 		return nil
 	}
@@ -93,7 +93,7 @@ func (o *optional) Set(text string) error {
 }
 
 // String returns "" for an empty list, so that the help shows no default.
-func (o *optional) String() string {
+func (o *optionalValue) String() string {
 	if text := o.Value.String(); text != "[]" {
 		return text
 	}

@@ -30,16 +30,16 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// keyed is a cluster of three nodes with the files made by init.
-type keyed struct {
+// keyedCluster is a cluster of three nodes with the files made by init.
+type keyedCluster struct {
 	t       *testing.T
 	dir     string
 	members []keys.Member
 	running map[string]*process
 }
 
-func newKeyed(t *testing.T) *keyed {
-	k := &keyed{t: t, dir: t.TempDir(), running: map[string]*process{}}
+func newKeyed(t *testing.T) *keyedCluster {
+	k := &keyedCluster{t: t, dir: t.TempDir(), running: map[string]*process{}}
 	for _, name := range []string{"a", "b", "c"} {
 		addr := loopback.Addr(t)
 		host, _, _ := strings.Cut(addr, ":")
@@ -51,12 +51,12 @@ func newKeyed(t *testing.T) *keyed {
 	return k
 }
 
-func (k *keyed) key() string                     { return filepath.Join(k.dir, "key") }
-func (k *keyed) file(name string) string         { return filepath.Join(k.dir, keys.NodeFile(name)) }
-func (k *keyed) member(name string) *keys.Member { return &k.members[name[0]-'a'] }
+func (k *keyedCluster) key() string                     { return filepath.Join(k.dir, "key") }
+func (k *keyedCluster) file(name string) string         { return filepath.Join(k.dir, keys.NodeFile(name)) }
+func (k *keyedCluster) member(name string) *keys.Member { return &k.members[name[0]-'a'] }
 
 // plain returns the command line of a node without a key.
-func (k *keyed) plain(name string) []string {
+func (k *keyedCluster) plain(name string) []string {
 	var cluster []string
 	for _, m := range k.members {
 		cluster = append(cluster, m.Name+"="+m.Peer)
@@ -66,7 +66,7 @@ func (k *keyed) plain(name string) []string {
 }
 
 // start starts a node, or restarts it with other arguments.
-func (k *keyed) start(name string, args ...string) *process {
+func (k *keyedCluster) start(name string, args ...string) *process {
 	k.t.Helper()
 	if p := k.running[name]; p != nil {
 		p.signal(k.t, syscall.SIGTERM)
@@ -78,13 +78,13 @@ func (k *keyed) start(name string, args ...string) *process {
 	return k.running[name]
 }
 
-func (k *keyed) ready(name string) {
+func (k *keyedCluster) ready(name string) {
 	k.t.Helper()
 	waitReady(k.t, "http://"+k.member(name).Web+"/readyz", &k.running[name].stderr)
 }
 
 // startAll starts all nodes with their key files.
-func (k *keyed) startAll() {
+func (k *keyedCluster) startAll() {
 	k.t.Helper()
 	for _, m := range k.members {
 		k.start(m.Name, "--node", k.file(m.Name))
@@ -94,7 +94,7 @@ func (k *keyed) startAll() {
 	}
 }
 
-func (k *keyed) open(target string) *client.Client {
+func (k *keyedCluster) open(target string) *client.Client {
 	k.t.Helper()
 	c, err := client.Open(k.t.Context(), target)
 	if err != nil {
@@ -106,7 +106,7 @@ func (k *keyed) open(target string) *client.Client {
 
 // whileWriting runs f while clients write to target. Each client is replaced after
 // a hundred calls. No call may fail.
-func (k *keyed) whileWriting(target string, f func()) {
+func (k *keyedCluster) whileWriting(target string, f func()) {
 	k.t.Helper()
 	ctx, cancel := context.WithCancel(k.t.Context())
 	var g errgroup.Group

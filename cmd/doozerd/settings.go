@@ -106,7 +106,7 @@ func warnEmptyFlags(flags *pflag.FlagSet, log *slog.Logger) {
 	flags.Visit(func(f *pflag.Flag) {
 		text := f.Value.String()
 		switch {
-		case !given(f):
+		case !isGiven(f):
 			log.Warn("a flag has no value; using its default", "flag", "--"+f.Name, "default", f.DefValue)
 		case f.Value.Type() != "string" && (text == "0" || text == "0s"):
 			log.Warn("a flag is zero; using its default", "flag", "--"+f.Name, "default", f.DefValue)
@@ -114,8 +114,8 @@ func warnEmptyFlags(flags *pflag.FlagSet, log *slog.Logger) {
 	})
 }
 
-// given reports whether a flag of a node was set to a value that is not empty.
-func given(f *pflag.Flag) bool {
-	o, ok := f.Value.(*optional)
+// isGiven reports whether a flag of a node was set to a value that is not empty.
+func isGiven(f *pflag.Flag) bool {
+	o, ok := f.Value.(*optionalValue)
 	return ok && o.set
 }

@@ -27,11 +27,11 @@ func stopSignals() <-chan os.Signal {
 	return signals
 }
 
-// isStop handles a signal, logs it, and reports whether the program should stop.
+// handleSignal handles a signal, logs it, and reports whether the program should stop.
 // Without a terminal, SIGHUP asks a service to read its settings or to reopen its
 // log. SIGHUP must not stop a node then, because logrotate sends it to all nodes at
 // once.
-func (p *program) isStop(s os.Signal, nodes []*boot.Node, log *slog.Logger) bool {
+func (p *program) handleSignal(s os.Signal, nodes []*boot.Node, log *slog.Logger) bool {
 	if s == syscall.SIGHUP && !p.terminal {
 		if reload(nodes) {
 			return false
@@ -53,10 +53,10 @@ func reload(nodes []*boot.Node) (any bool) {
 	return any
 }
 
-// sameSignal is the time during which a repeated signal does not count as a second
+// sameSignalTime is the time during which a repeated signal does not count as a second
 // signal. For example, timeout(1) sends its signal to the process and then to the
 // process group.
-const sameSignal = 300 * time.Millisecond
+const sameSignalTime = 300 * time.Millisecond
 
 // interruptible runs fn, and cancels its context when a signal arrives, so that fn
 // can remove incomplete files. After a second signal, interruptible returns without
@@ -81,7 +81,7 @@ func (p *program) interruptible(fn func(context.Context) error) error {
 			if first.IsZero() {
 				first = time.Now()
 				cancel()
-			} else if time.Since(first) > sameSignal {
+			} else if time.Since(first) > sameSignalTime {
 				return errors.New("stopped at once by a second signal")
 			}
 		}

@@ -29,7 +29,7 @@ func TestStops(t *testing.T) {
 	} {
 		var log output.Buffer
 		p := &program{terminal: c.terminal}
-		if got := p.isStop(c.signal, nil, slog.New(slog.NewTextHandler(&log, nil))); got != c.want || !strings.Contains(log.String(), c.log) {
+		if got := p.handleSignal(c.signal, nil, slog.New(slog.NewTextHandler(&log, nil))); got != c.want || !strings.Contains(log.String(), c.log) {
 			t.Errorf("%v with terminal %v stops: %v, log %q; want %v and %q", c.signal, c.terminal, got, log.String(), c.want, c.log)
 		}
 	}

@@ -24,7 +24,7 @@ func TestRecoveryVerdict(t *testing.T) {
 	} {
 		var out strings.Builder
 		c.r.Name = "a"
-		c.r.Restored = &restore.Restored{}
+		c.r.Restored = &restore.Result{}
 		p := &program{stdout: &out}
 		p.printRecovery(&c.r, "new", strings.Fields(c.lost))
 		if got := out.String(); !strings.Contains(got, c.want) || strings.Contains(got, c.not) {

@@ -50,19 +50,19 @@ func cutRecord(b []byte) (k, v []byte, end int) {
 	return rest[:kl:kl], rest[kl : kl+vl : kl+vl], n + m + int(kl+vl)
 }
 
-// editor changes the records of a bucket. It removes one block at a time from the
+// blockEditor changes the records of a bucket. It removes one block at a time from the
 // bucket, edits it, and puts it back. If records are changed in the order of their
 // keys, each block is edited only once.
-type editor struct {
+type blockEditor struct {
 	b      *bbolt.Bucket
 	kept   *arena // memory of the values in bbolt, which needs them until the commit
-	window window
+	window readAheadWindow
 
 	editing bool   // a block is being edited
 	rest    []byte // records of the block that are not yet copied to made
 	nextKey []byte // key of the next block; nil if this is the last one
 	lastKey []byte // key of the last change
-	made    []byte // records that replace the block
+	output  []byte // records that replace the block
 	split   int    // end of the first complete block in made; 0 if there is none yet
 	removed int    // number of blocks removed from the bucket
 	bytes   int    // bytes put into bbolt
@@ -70,7 +70,7 @@ type editor struct {
 }
 
 // apply makes one change. The caller may reuse the memory of o.
-func (e *editor) apply(o op) error {
+func (e *blockEditor) apply(o op) error {
 	if !e.editing || bytes.Compare(o.key, e.lastKey) <= 0 || e.nextKey != nil && bytes.Compare(o.key, e.nextKey) >= 0 {
 		_ = e.flush() // returned below
 		e.open(o.key)
@@ -84,7 +84,7 @@ func (e *editor) apply(o op) error {
 }
 
 // open removes the block that covers key from the bucket, to edit it.
-func (e *editor) open(key []byte) {
+func (e *blockEditor) open(key []byte) {
 	c := e.b.Cursor()
 	k, v := c.Seek(key)
 	switch {
@@ -107,7 +107,7 @@ func (e *editor) open(key []byte) {
 
 // load removes the block at the cursor from the bucket. k is nil if the bucket is
 // empty.
-func (e *editor) load(c *bbolt.Cursor, k, v []byte) {
+func (e *blockEditor) load(c *bbolt.Cursor, k, v []byte) {
 	e.rest, e.nextKey = v, nil
 	if k == nil {
 		return
@@ -118,7 +118,7 @@ func (e *editor) load(c *bbolt.Cursor, k, v []byte) {
 	e.setErr(e.b.Delete(k))
 }
 
-func (e *editor) setErr(err error) {
+func (e *blockEditor) setErr(err error) {
 	if errors.Is(err, berrors.ErrIncompatibleValue) { // the flags of a block say that it is a bucket
 		err = badBlock(e.b.Tx().DB().Path())
 	}
@@ -129,7 +129,7 @@ func (e *editor) setErr(err error) {
 
 // copyBelow copies the records below key to made, or all of them if key is nil. It
 // skips the record of key itself.
-func (e *editor) copyBelow(key []byte) {
+func (e *blockEditor) copyBelow(key []byte) {
 	for len(e.rest) > 0 {
 		k, v, end := cutRecord(e.rest)
 		order := -1
@@ -150,21 +150,21 @@ func (e *editor) copyBelow(key []byte) {
 	}
 }
 
-func (e *editor) add(k, v []byte) {
-	before := len(e.made)
-	e.made = appendRecord(e.made, k, v)
-	if e.split == 0 && len(e.made) > blockBytes && before >= minBlock {
+func (e *blockEditor) add(k, v []byte) {
+	before := len(e.output)
+	e.output = appendRecord(e.output, k, v)
+	if e.split == 0 && len(e.output) > blockBytes && before >= minBlock {
 		e.split = before
 	}
-	if e.split > 0 && len(e.made)-e.split >= minBlock {
+	if e.split > 0 && len(e.output)-e.split >= minBlock {
 		e.put(e.split)
 	}
 }
 
 // put moves the first n bytes of made into bbolt, as a block.
-func (e *editor) put(n int) {
-	block := e.kept.copy(e.made[:n])
-	e.made = e.made[:copy(e.made, e.made[n:])]
+func (e *blockEditor) put(n int) {
+	block := e.kept.copy(e.output[:n])
+	e.output = e.output[:copy(e.output, e.output[n:])]
 	e.split = 0
 	e.bytes += n
 	k, _, _ := cutRecord(block)
@@ -172,19 +172,19 @@ func (e *editor) put(n int) {
 }
 
 // flush puts the edited block back into the bucket.
-func (e *editor) flush() error {
+func (e *blockEditor) flush() error {
 	if !e.editing {
 		return e.err
 	}
 	e.copyBelow(nil)
-	for len(e.made) < minBlock && e.nextKey != nil {
+	for len(e.output) < minBlock && e.nextKey != nil {
 		c := e.b.Cursor()
 		k, v := c.Seek(e.nextKey)
 		e.load(c, k, v)
 		e.copyBelow(nil)
 	}
-	if len(e.made) > 0 {
-		e.put(len(e.made))
+	if len(e.output) > 0 {
+		e.put(len(e.output))
 	}
 	e.editing = false
 	return e.err

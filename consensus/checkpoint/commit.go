@@ -46,9 +46,9 @@ func (db *DB) Commit(m Meta, records func(put func(k, v []byte) error, del func(
 }
 
 // commit does the work of Commit. final means that no other commit may follow.
-func (db *DB) commit(h *handle, m Meta, records func(put func(k, v []byte) error, del func(k []byte) error) error) (final bool, err error) {
+func (db *DB) commit(h *boltFile, m Meta, records func(put func(k, v []byte) error, del func(k []byte) error) error) (final bool, err error) {
 	began := time.Now()
-	g := &collector{db: db, h: h, meta: m}
+	g := &opCollector{db: db, h: h, meta: m}
 	if err = records(g.put, g.del); err == nil {
 		err = g.err
 	}
@@ -62,7 +62,7 @@ func (db *DB) commit(h *handle, m Meta, records func(put func(k, v []byte) error
 	}
 	if err != nil {
 		g.discard()
-		return false, db.found(h, err)
+		return false, db.reportDamage(h, err)
 	}
 	if g.redo == nil {
 		final, err = commitSmall(h.b, m, g.ops)
@@ -71,10 +71,10 @@ func (db *DB) commit(h *handle, m Meta, records func(put func(k, v []byte) error
 	}
 	if err == nil {
 		db.partTime.Store(int64(time.Since(began)) / partsOf(g.total))
-		h.head, err = h.readHead()
+		h.headSum, err = h.readHead()
 	}
 	// Nothing more is written to a damaged file, but another one may replace it.
-	return final && !isDamage(err), db.found(h, err)
+	return final && !isDamage(err), db.reportDamage(h, err)
 }
 
 // CommitTime estimates how long a commit of so many bytes would take, from the speed of the last
@@ -88,7 +88,7 @@ func partsOf(bytes int64) int64 { return bytes/partBytes + 1 }
 
 // commitSmall commits ops and m in one transaction.
 func commitSmall(b *bbolt.DB, m Meta, ops []op) (final bool, err error) {
-	p, err := newPart(b, new(arena))
+	p, err := newPartTx(b, new(arena))
 	if err != nil {
 		return false, err
 	}
@@ -119,11 +119,11 @@ func (db *DB) checkCommit(m Meta) error {
 	return nil
 }
 
-// collector receives the operations of a Commit. It keeps them in memory while they
+// opCollector receives the operations of a Commit. It keeps them in memory while they
 // fit into one small transaction, and otherwise writes them to a redo file.
-type collector struct {
+type opCollector struct {
 	db   *DB
-	h    *handle
+	h    *boltFile
 	meta Meta
 
 	ops   []op
@@ -134,57 +134,57 @@ type collector struct {
 	err   error       // first error, which fails the commit even if the callback ignores it
 }
 
-func (g *collector) put(k, v []byte) error { return g.add(op{key: k, value: v}) }
+func (c *opCollector) put(k, v []byte) error { return c.add(op{key: k, value: v}) }
 
-func (g *collector) del(k []byte) error { return g.add(op{key: k, del: true}) }
+func (c *opCollector) del(k []byte) error { return c.add(op{key: k, del: true}) }
 
-func (g *collector) add(o op) error {
+func (c *opCollector) add(o op) error {
 	if err := o.validate(); err != nil {
-		if g.err == nil {
-			g.err = err
+		if c.err == nil {
+			c.err = err
 		}
 		return err
 	}
-	if g.err != nil {
-		return g.err
+	if c.err != nil {
+		return c.err
 	}
-	g.total += int64(len(o.key) + len(o.value))
-	if g.redo == nil && (len(g.ops) >= g.db.o.smallOps || g.bytes >= partBytes) {
-		g.err = g.spill()
+	c.total += int64(len(o.key) + len(o.value))
+	if c.redo == nil && (len(c.ops) >= c.db.o.smallOps || c.bytes >= partBytes) {
+		c.err = c.spill()
 	}
 	switch {
-	case g.err != nil:
-	case g.redo != nil:
-		g.err = g.redo.add(o)
+	case c.err != nil:
+	case c.redo != nil:
+		c.err = c.redo.add(o)
 	default:
-		g.bytes += len(o.key) + len(o.value)
-		o.key = g.arena.copy(o.key)
+		c.bytes += len(o.key) + len(o.value)
+		o.key = c.arena.copy(o.key)
 		if !o.del {
-			o.value = g.arena.copy(o.value)
+			o.value = c.arena.copy(o.value)
 		}
-		g.ops = append(g.ops, o)
+		c.ops = append(c.ops, o)
 	}
-	return g.err
+	return c.err
 }
 
 // spill creates a redo file and writes the operations so far to it.
-func (g *collector) spill() (err error) {
-	if g.redo, err = g.db.newRedo(g.h, g.meta); err != nil {
+func (c *opCollector) spill() (err error) {
+	if c.redo, err = c.db.newRedo(c.h, c.meta); err != nil {
 		return err
 	}
-	for _, o := range g.ops {
-		if err := g.redo.add(o); err != nil {
+	for _, o := range c.ops {
+		if err := c.redo.add(o); err != nil {
 			return err
 		}
 	}
-	g.ops = nil
-	g.arena = arena{}
+	c.ops = nil
+	c.arena = arena{}
 	return nil
 }
 
 // discard removes the redo file, if there is one.
-func (g *collector) discard() {
-	if g.redo != nil {
-		g.err = errors.Join(g.err, g.redo.discard())
+func (c *opCollector) discard() {
+	if c.redo != nil {
+		c.err = errors.Join(c.err, c.redo.discard())
 	}
 }

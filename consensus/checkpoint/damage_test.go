@@ -17,13 +17,13 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// equalTo is a Checker that accepts only the records in want.
-type equalTo struct {
+// exactChecker is a Checker that accepts only the records in want.
+type exactChecker struct {
 	want contents
 	seen int
 }
 
-func (c *equalTo) Add(k, v []byte) error {
+func (c *exactChecker) Add(k, v []byte) error {
 	c.seen++
 	if want, ok := c.want[string(k)]; !ok || want != string(v) {
 		return errors.New("wrong record")
@@ -31,7 +31,7 @@ func (c *equalTo) Add(k, v []byte) error {
 	return nil
 }
 
-func (c *equalTo) Finish() error {
+func (c *exactChecker) Finish() error {
 	if c.seen != len(c.want) {
 		return errors.New("wrong count")
 	}
@@ -40,25 +40,25 @@ func (c *equalTo) Finish() error {
 
 func noPause(int) error { return nil }
 
-// watched is an open DB with two commits and inner pages.
-type watched struct {
+// checkedDB is an open DB with two commits and inner pages.
+type checkedDB struct {
 	*DB
 	want    contents
 	used    int64 // bytes of the file
 	reports int
 }
 
-func openWatched(t *testing.T, o Options) *watched {
-	w := &watched{DB: openWith(t, tempPath(t), o), want: numbered(60, string(bytes.Repeat([]byte("v"), 1000)))}
+func openWatched(t *testing.T, o Options) *checkedDB {
+	w := &checkedDB{DB: openWith(t, tempPath(t), o), want: numbered(60, string(bytes.Repeat([]byte("v"), 1000)))}
 	commit(t, w.DB, 1, w.want)
 	commit(t, w.DB, 2, contents{"k000001": w.want["k000001"]})
 	_ = w.cur.b.View(func(tx *bbolt.Tx) error { w.used = tx.Size(); return nil })
-	w.Watch(Watch{NewChecker: func() Checker { return &equalTo{want: w.want} }, OnDamage: func(error) { w.reports++ }})
+	w.SetDamageHooks(DamageHooks{NewChecker: func() Checker { return &exactChecker{want: w.want} }, OnDamage: func(error) { w.reports++ }})
 	return w
 }
 
 // read returns the part of the file that is in use.
-func (w *watched) read(t *testing.T) []byte {
+func (w *checkedDB) read(t *testing.T) []byte {
 	t.Helper()
 	data := make([]byte, w.used)
 	if _, err := w.cur.file.ReadAt(data, 0); err != nil {
@@ -68,7 +68,7 @@ func (w *watched) read(t *testing.T) []byte {
 }
 
 // change changes the byte at off in the file.
-func (w *watched) change(t *testing.T, off int64, mask byte) {
+func (w *checkedDB) change(t *testing.T, off int64, mask byte) {
 	t.Helper()
 	var b [1]byte
 	_, readErr := w.cur.file.ReadAt(b[:], off)
@@ -79,11 +79,11 @@ func (w *watched) change(t *testing.T, off int64, mask byte) {
 }
 
 // update changes the file through bbolt, so that only its contents are wrong.
-func (w *watched) update(t *testing.T, fn func(*bbolt.Tx) error) {
+func (w *checkedDB) update(t *testing.T, fn func(*bbolt.Tx) error) {
 	t.Helper()
 	err := w.cur.b.Update(fn)
 	if err == nil {
-		w.cur.head, err = w.cur.readHead()
+		w.cur.headSum, err = w.cur.readHead()
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -91,7 +91,7 @@ func (w *watched) update(t *testing.T, fn func(*bbolt.Tx) error) {
 }
 
 // replace installs a new file, and checks that it opens with the right records.
-func (w *watched) replace(t *testing.T) {
+func (w *checkedDB) replace(t *testing.T) {
 	t.Helper()
 	s, err := w.Stage(Meta{Index: 9})
 	if err != nil {
@@ -132,7 +132,7 @@ func TestScrubFindsWhatMatters(t *testing.T) {
 }
 
 // checkCopy checks that a copy of the file has the right state.
-func (w *watched) checkCopy(t *testing.T, changed int64) {
+func (w *checkedDB) checkCopy(t *testing.T, changed int64) {
 	t.Helper()
 	if err := errors.Join(os.WriteFile(w.path+".copy", w.read(t), 0o600), os.Truncate(w.path+".copy", w.Size())); err != nil {
 		t.Fatal(err)
@@ -159,28 +159,28 @@ func TestSecondKeyBesideTheMeta(t *testing.T) {
 // TestDamageWhileOpen checks that no use of a damaged file crashes, hangs or succeeds, and
 // that another file can replace it.
 func TestDamageWhileOpen(t *testing.T) {
-	zero := func(from, to int64) func(*watched) error {
-		return func(w *watched) error {
+	zero := func(from, to int64) func(*checkedDB) error {
+		return func(w *checkedDB) error {
 			_, err := w.cur.file.WriteAt(make([]byte, to-from), from)
 			return err
 		}
 	}
-	harms := map[string]func(*watched) error{
+	harms := map[string]func(*checkedDB) error{
 		"first meta page":  zero(0, pageSize),
 		"second meta page": zero(pageSize, 2*pageSize),
 		"both meta pages":  zero(0, 2*pageSize),
-		"emptied":          func(w *watched) error { return os.Truncate(w.path, 0) },
-		"cut":              func(w *watched) error { return os.Truncate(w.path, 7*pageSize) },
-		"pages of records": func(w *watched) error {
+		"emptied":          func(w *checkedDB) error { return os.Truncate(w.path, 0) },
+		"cut":              func(w *checkedDB) error { return os.Truncate(w.path, 7*pageSize) },
+		"pages of records": func(w *checkedDB) error {
 			at := int64(bytes.Index(w.read(t), []byte("k000040v"))) / pageSize * pageSize
 			return zero(at, at+pageSize)(w)
 		},
 	}
-	uses := map[string]func(*watched) error{
-		"scrub":        func(w *watched) error { return w.Scrub(noPause) },
-		"load":         func(w *watched) error { return w.Load(func(_, _ []byte) error { return nil }) },
-		"small commit": func(w *watched) error { return w.Commit(Meta{Index: 3}, contents{"k000040": ""}.all) },
-		"large commit": func(w *watched) error { return w.Commit(Meta{Index: 3}, numbered(60, "new").all) },
+	uses := map[string]func(*checkedDB) error{
+		"scrub":        func(w *checkedDB) error { return w.Scrub(noPause) },
+		"load":         func(w *checkedDB) error { return w.Load(func(_, _ []byte) error { return nil }) },
+		"small commit": func(w *checkedDB) error { return w.Commit(Meta{Index: 3}, contents{"k000040": ""}.all) },
+		"large commit": func(w *checkedDB) error { return w.Commit(Meta{Index: 3}, numbered(60, "new").all) },
 	}
 	for what, harm := range harms {
 		for how, use := range uses {
@@ -240,7 +240,7 @@ func TestInvalidBlocks(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := openWatched(t, Options{})
-			w.Watch(Watch{})
+			w.SetDamageHooks(DamageHooks{})
 			w.update(t, func(tx *bbolt.Tx) error {
 				b := tx.Bucket([]byte(recordsBucket))
 				k, v := b.Cursor().First()
@@ -312,7 +312,7 @@ func TestGarbageInTheOlderMetaPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	db := openWith(t, w.path, Options{})
-	db.Watch(Watch{NewChecker: func() Checker { return &equalTo{want: w.want} }})
+	db.SetDamageHooks(DamageHooks{NewChecker: func() Checker { return &exactChecker{want: w.want} }})
 	if index := db.Meta().Index; index != 2 {
 		t.Errorf("the checkpoint has index %d, want 2", index)
 	}
@@ -327,7 +327,7 @@ func TestFaultIsExplained(t *testing.T) {
 	if err := os.Truncate(w.path, 2*pageSize); err != nil {
 		t.Fatal(err)
 	}
-	err := guard(w.path, func() error {
+	err := catchDamage(w.path, func() error {
 		return w.cur.b.View(func(tx *bbolt.Tx) error {
 			tx.Bucket([]byte(recordsBucket))
 			return nil

@@ -66,24 +66,24 @@ type DB struct {
 	partTime atomic.Int64 // nanoseconds for each transaction of the last commit
 
 	mu      sync.Mutex
-	cur     *handle // the file at path; guarded by mu
-	meta    Meta    // of cur; guarded by mu
-	failed  error   // final error of a commit; guarded by mu
-	staging bool    // a Stage exists; guarded by mu
-	closed  bool    // guarded by mu
-	watch   Watch   // guarded by mu
+	cur     *boltFile   // the file at path; guarded by mu
+	meta    Meta        // of cur; guarded by mu
+	failed  error       // final error of a commit; guarded by mu
+	staging bool        // a Stage exists; guarded by mu
+	closed  bool        // guarded by mu
+	hooks   DamageHooks // guarded by mu
 }
 
-// handle is an open bbolt file with a reference count. The DB has a reference to
+// boltFile is an open bbolt file with a reference count. The DB has a reference to
 // the current file, and so has each running Load, Commit and Export. The last
 // release closes it.
-type handle struct {
+type boltFile struct {
 	b        *bbolt.DB
 	file     *os.File // of b, which closes it
 	pageSize int64
 	refs     int // guarded by DB.mu
-	// head is the checksum of the file's head after the last commit. Guarded by DB.fileMu.
-	head uint32
+	// headSum is the checksum of the file's head after the last commit. Guarded by DB.fileMu.
+	headSum uint32
 	// damage is the first damage that was found in the file, or nil. Guarded by DB.mu.
 	damage error
 }
@@ -134,7 +134,7 @@ func (db *DB) open() error {
 		}
 		return errors.Join(err, b.Close())
 	}
-	if db.cur, err = newHandle(b, file); err != nil {
+	if db.cur, err = newBoltFile(b, file); err != nil {
 		return errors.Join(err, b.Close())
 	}
 	return nil
@@ -161,7 +161,7 @@ func (db *DB) create() error {
 func (db *DB) stagedPath() string { return db.path + ".staged" }
 
 // acquire returns the current file with a new reference.
-func (db *DB) acquire() (*handle, error) {
+func (db *DB) acquire() (*boltFile, error) {
 	db.mu.Lock()
 	defer db.mu.Unlock()
 	if db.closed {
@@ -172,7 +172,7 @@ func (db *DB) acquire() (*handle, error) {
 }
 
 // release drops a reference, and closes the file if it was the last one.
-func (db *DB) release(h *handle) error {
+func (db *DB) release(h *boltFile) error {
 	db.mu.Lock()
 	h.refs--
 	last := h.refs == 0
@@ -238,11 +238,11 @@ func (db *DB) prefetch(size int64) (stop func()) {
 }
 
 // beginRead starts a read transaction. It waits for a commit that is changing the file.
-func (db *DB) beginRead(h *handle) (*bbolt.Tx, error) {
+func (db *DB) beginRead(h *boltFile) (*bbolt.Tx, error) {
 	db.fileMu.RLock()
 	defer db.fileMu.RUnlock()
 	if err := db.checkHead(h); err != nil {
-		return nil, db.found(h, err)
+		return nil, db.reportDamage(h, err)
 	}
 	tx, err := h.b.Begin(false)
 	if err != nil {
@@ -252,9 +252,9 @@ func (db *DB) beginRead(h *handle) (*bbolt.Tx, error) {
 }
 
 // load reads all records and closes tx.
-func (db *DB) load(h *handle, tx *bbolt.Tx, fn func(k, v []byte) error) error {
+func (db *DB) load(h *boltFile, tx *bbolt.Tx, fn func(k, v []byte) error) error {
 	defer func() { _ = tx.Rollback() }()
-	s, err := db.newScan(h, tx)
+	s, err := db.newScanner(h, tx)
 	if err != nil {
 		return err
 	}

@@ -35,10 +35,10 @@ func (e *CorruptError) Error() string {
 	return fmt.Sprintf("checkpoint: %s is damaged: %s", e.Path, e.Reason)
 }
 
-// guard runs fn, which reads pages of the file at path, and returns a CorruptError
+// catchDamage runs fn, which reads pages of the file at path, and returns a CorruptError
 // if bbolt fails on invalid pages. On such pages, bbolt panics, or accesses memory
 // beyond the end of the file, which is a fault. So is a sector that the disk can't read.
-func guard(path string, fn func() error) (err error) {
+func catchDamage(path string, fn func() error) (err error) {
 	old := debug.SetPanicOnFault(true)
 	defer debug.SetPanicOnFault(old)
 	defer func() {

@@ -14,8 +14,8 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// injected is the result of a script in which a system call failed.
-type injected struct {
+// faultResult is the result of a script in which a system call failed.
+type faultResult struct {
 	hit     bool   // the fault was injected
 	file    string // base name of the file of the call
 	after   int    // number of later writes and syncs of that file
@@ -27,7 +27,7 @@ type injected struct {
 
 // inject runs the script under strace, which makes the nth call fail or kills the
 // process in it.
-func inject(t *testing.T, path, call, fault string, n int) injected {
+func inject(t *testing.T, path, call, fault string, n int) faultResult {
 	t.Helper()
 	log := filepath.Join(t.TempDir(), "strace")
 	cmd := exec.Command("strace", "-f", "-y", "-o", log, "-e", "trace=pwrite64,fdatasync,fsync,ftruncate,renameat",
@@ -42,7 +42,7 @@ func inject(t *testing.T, path, call, fault string, n int) injected {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := injected{out: string(out), err: bytes.Contains(out, []byte("error ")), refused: bytes.Contains(out, []byte("refused "))}
+	r := faultResult{out: string(out), err: bytes.Contains(out, []byte("error ")), refused: bytes.Contains(out, []byte("refused "))}
 	for line := range strings.Lines(string(traced)) {
 		switch name := fileOf(line); {
 		case strings.Contains(line, "INJECTED"):
@@ -138,7 +138,7 @@ func TestRealFaults(t *testing.T) {
 // checkResult checks the database after a script. fails means that a call failed,
 // instead of the process being killed. full means that a write of a small commit
 // found no space.
-func checkResult(t *testing.T, path string, r injected, fails, full bool) {
+func checkResult(t *testing.T, path string, r faultResult, fails, full bool) {
 	t.Helper()
 	staged := strings.HasSuffix(r.file, ".staged")
 	opened := r.refused || r.last > 0

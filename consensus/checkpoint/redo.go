@@ -55,7 +55,7 @@ type redoWriter struct {
 	err   error // first error; nothing is written after it
 }
 
-func (db *DB) newRedo(h *handle, m Meta) (*redoWriter, error) {
+func (db *DB) newRedo(h *boltFile, m Meta) (*redoWriter, error) {
 	tx, err := db.beginRead(h)
 	if err != nil {
 		return nil, err
@@ -285,7 +285,7 @@ func (db *DB) applyRedo(b *bbolt.DB, r *redoReader) error {
 	defer func() { _ = r.f.Close() }()
 	var kept arena
 	for last := false; !last; {
-		p, err := newPart(b, &kept)
+		p, err := newPartTx(b, &kept)
 		if err != nil {
 			return err
 		}
@@ -320,7 +320,7 @@ func (db *DB) removeRedo() error {
 }
 
 // applyFrom applies operations of r until the part is full or r is at its end.
-func (p *part) applyFrom(ops int, r *redoReader) (last bool, err error) {
+func (p *partTx) applyFrom(ops int, r *redoReader) (last bool, err error) {
 	for !p.full(ops) {
 		o, err := r.next()
 		if err == io.EOF {

@@ -7,11 +7,11 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// scan reads the records of a transaction in order, and checks them. Only its own steps
+// scanner reads the records of a transaction in order, and checks them. Only its own steps
 // run in guard, so a panic in the caller is not reported as damage.
-type scan struct {
+type scanner struct {
 	db      *DB
-	h       *handle
+	h       *boltFile
 	tx      *bbolt.Tx
 	meta    Meta
 	checker Checker // may be nil
@@ -19,7 +19,7 @@ type scan struct {
 	// seeker, if not nil, looks up each block as a commit would. That checks the keys in
 	// bbolt's inner pages, which c does not read.
 	seeker  *bbolt.Cursor
-	window  window
+	window  readAheadWindow
 	started bool
 	bytes   int // read since pages were last released
 	block   []byte
@@ -29,9 +29,9 @@ type scan struct {
 // scanBytes is the amount that a scan reads before it releases the pages.
 const scanBytes = 4 << 20
 
-func (db *DB) newScan(h *handle, tx *bbolt.Tx) (*scan, error) {
-	s := &scan{db: db, h: h, tx: tx, checker: db.newChecker(), window: window{least: scanWindow}}
-	err := guard(db.path, func() (err error) {
+func (db *DB) newScanner(h *boltFile, tx *bbolt.Tx) (*scanner, error) {
+	s := &scanner{db: db, h: h, tx: tx, checker: db.newChecker(), window: readAheadWindow{minSize: scanWindow}}
+	err := catchDamage(db.path, func() (err error) {
 		records, meta := tx.Bucket([]byte(recordsBucket)), tx.Bucket([]byte(metaBucket))
 		if records == nil || meta == nil {
 			return &CorruptError{Path: db.path, Reason: "a bucket is missing"}
@@ -40,7 +40,7 @@ func (db *DB) newScan(h *handle, tx *bbolt.Tx) (*scan, error) {
 		s.meta, err = scanMeta(meta.Cursor())
 		return db.corrupt(err)
 	})
-	return s, db.found(h, err)
+	return s, db.reportDamage(h, err)
 }
 
 // scanMeta reads the whole bucket of the meta. A lookup would not do: if the bucket's count
@@ -54,7 +54,7 @@ func scanMeta(c *bbolt.Cursor) (Meta, error) {
 }
 
 // each calls fn with the remaining records.
-func (s *scan) each(fn func(k, v []byte) error) error {
+func (s *scanner) each(fn func(k, v []byte) error) error {
 	for {
 		k, v, err := s.next()
 		if k == nil || err != nil {
@@ -68,7 +68,7 @@ func (s *scan) each(fn func(k, v []byte) error) error {
 
 // next returns the next record, which is valid until the next call. The key is nil
 // after the last record. Only then is it known that all records were right.
-func (s *scan) next() (k, v []byte, err error) {
+func (s *scanner) next() (k, v []byte, err error) {
 	k, v, err = s.read()
 	switch {
 	case err != nil, s.checker == nil:
@@ -78,12 +78,12 @@ func (s *scan) next() (k, v []byte, err error) {
 		err = s.db.corrupt(s.checker.Add(k, v))
 	}
 	if err != nil {
-		return nil, nil, s.db.found(s.h, err)
+		return nil, nil, s.db.reportDamage(s.h, err)
 	}
 	return k, v, nil
 }
 
-func (s *scan) read() (k, v []byte, err error) {
+func (s *scanner) read() (k, v []byte, err error) {
 	for len(s.rest) == 0 {
 		if err := s.nextBlock(); err != nil || len(s.rest) == 0 {
 			return nil, nil, err
@@ -99,8 +99,8 @@ func (s *scan) read() (k, v []byte, err error) {
 
 // nextBlock copies the next block out of the memory map, whose pages may be
 // damaged. After the last block, s.block is empty.
-func (s *scan) nextBlock() error {
-	err := guard(s.db.path, func() error {
+func (s *scanner) nextBlock() error {
+	err := catchDamage(s.db.path, func() error {
 		step := s.c.Next
 		if !s.started {
 			s.started = true
@@ -124,7 +124,7 @@ func (s *scan) nextBlock() error {
 }
 
 // isBlock reports whether a key and value of bbolt can be a block.
-func (s *scan) isBlock(k, v []byte) bool {
+func (s *scanner) isBlock(k, v []byte) bool {
 	if len(v) == 0 || int64(len(v)) > s.tx.Size() {
 		return false
 	}

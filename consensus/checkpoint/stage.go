@@ -23,7 +23,7 @@ type Stage struct {
 	meta Meta
 	b    *bbolt.DB
 	file *os.File // of b, which closes it
-	p    *part    // current transaction, or nil
+	p    *partTx  // current transaction, or nil
 	kept arena    // memory of p
 
 	last      []byte // key of the last Put
@@ -85,7 +85,7 @@ func (s *Stage) put(k, v []byte) error {
 		return fmt.Errorf("checkpoint: stage: key %q is not greater than %q", k, s.last)
 	}
 	if s.p == nil {
-		p, err := newPart(s.b, &s.kept)
+		p, err := newPartTx(s.b, &s.kept)
 		if err != nil {
 			return fmt.Errorf("checkpoint: stage: %w", err)
 		}
@@ -163,7 +163,7 @@ func (s *Stage) Load(fn func(k, v []byte) error) error {
 		return fmt.Errorf("checkpoint: read the stage: %w", err)
 	}
 	defer func() { _ = tx.Rollback() }()
-	records, err := s.db.newScan(new(handle), tx)
+	records, err := s.db.newScanner(new(boltFile), tx)
 	if err != nil {
 		return err
 	}
@@ -210,7 +210,7 @@ func (db *DB) Install(s *Stage) error {
 	case failed != nil:
 		return fmt.Errorf("checkpoint: disabled by an earlier failure: %w", failed)
 	}
-	h, err := newHandle(s.b, s.file)
+	h, err := newBoltFile(s.b, s.file)
 	if err == nil && damage != nil {
 		err = db.removeRedo() // of a commit that met the damage, if there was one
 	}

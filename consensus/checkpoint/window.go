@@ -18,16 +18,16 @@ const (
 	maxWindow = 1 << 20
 )
 
-// window is the part of the file that a reader has last requested from the disk. It doubles
+// readAheadWindow is the part of the file that a reader has last requested from the disk. It doubles
 // while the reader goes through the file in order.
-type window struct {
-	least    int64 // size after a jump
+type readAheadWindow struct {
+	minSize  int64 // size after a jump
 	size     int64
 	from, to int64 // offsets in the file
 }
 
 // cover requests a block that tx has returned, and what the reader will probably need next.
-func (w *window) cover(tx *bbolt.Tx, block []byte) {
+func (w *readAheadWindow) cover(tx *bbolt.Tx, block []byte) {
 	from := int64(uintptr(unsafe.Pointer(unsafe.SliceData(block))) - tx.DB().Info().Data)
 	to := from + int64(len(block))
 	inFile := from >= 0 && to <= tx.Size() // a changed block is in the heap
@@ -37,16 +37,16 @@ func (w *window) cover(tx *bbolt.Tx, block []byte) {
 }
 
 // move makes w include a range of the file, and reports whether w has changed.
-func (w *window) move(from, to int64) bool {
+func (w *readAheadWindow) move(from, to int64) bool {
 	switch {
 	case from < w.from || from >= w.to+w.size:
-		w.size = w.least
+		w.size = w.minSize
 	case to > w.to:
 		w.size = min(2*w.size, maxWindow)
 	default:
 		return false
 	}
-	w.from = from - from%w.least
+	w.from = from - from%w.minSize
 	w.to = max(w.from+w.size, to)
 	return true
 }

@@ -24,7 +24,7 @@ func (l *leader) step(stored string) Step {
 		}
 		s.Members = append(s.Members, m)
 	}
-	l.Look(0, s, timing)
+	l.Observe(0, s, timing)
 	return l.Confirm(l.v, Next(l.v))
 }
 
@@ -49,7 +49,7 @@ func TestConfirm(t *testing.T) {
 			if !s.Idle() || s.ProbeID == 0 || !strings.Contains(s.Reason, "waits for a majority") {
 				t.Fatalf("no probe comes first: %+v", s)
 			}
-			l.Probed(s.ProbeID, 10)
+			l.RecordProbe(s.ProbeID, 10)
 			s = l.step("")
 			if c.needed != "" {
 				if !s.Idle() || s.ProbeID != 0 || !strings.Contains(s.Reason, "waits for "+c.needed+" to") {
@@ -78,7 +78,7 @@ func TestProbeCountsOnce(t *testing.T) {
 		"an election":            func(l *leader) { l.term++ },
 		"an attempt that failed": func(l *leader) { l.step("bc") },
 		"another plan":           func(l *leader) { l.v.Size = 1 },
-		"a needed voter's death": func(l *leader) { l.v.Nodes[2].Silent = timing.Lost },
+		"a needed voter's death": func(l *leader) { l.v.Nodes[2].Silent = timing.DeadAfter },
 		"another step with the same nodes": func(l *leader) {
 			l.v.Nodes[3].Name = "f"
 			l.v.Nodes[3].ID = 6
@@ -92,12 +92,12 @@ func TestProbeCountsOnce(t *testing.T) {
 	} {
 		l := &leader{v: view("a b c d~leave e~leave", 3)}
 		id := l.step("").ProbeID
-		l.Probed(id, 10)
+		l.RecordProbe(id, 10)
 		event(l)
 		if s := l.step("bc"); s.ProbeID == 0 {
 			t.Errorf("the probe still counts after %s: %+v", name, s)
 		}
-		l.Probed(id, 10)
+		l.RecordProbe(id, 10)
 		if s := l.step("bc"); s.ProbeID == 0 {
 			t.Errorf("a probe counts that is applied after %s: %+v", name, s)
 		}

@@ -18,12 +18,12 @@ var timing = NewTiming(DefaultSwap)
 // + is ready, ~leave, ~standby and ~voter are wishes, =a replaces the first node a. The
 // first voter leads. Ids are assigned in order: 1, 2, ...
 func view(text string, size int) View {
-	v := View{Self: 1, Size: size, Shown: true, SinceSwap: time.Hour, Timing: timing}
+	v := View{Self: 1, Size: size, MembersPublished: true, SinceSwap: time.Hour, Timing: timing}
 	id := uint64(0)
 	for i, part := range strings.Split(text, "|") {
 		for word := range strings.FieldsSeq(part) {
 			id++
-			n := Node{ID: id, Since: time.Hour}
+			n := Node{ID: id, MemberFor: time.Hour}
 			word, wish, _ := strings.Cut(word, "~")
 			n.Wish = Wish(wish)
 			ready := strings.Contains(word, "+")
@@ -83,7 +83,7 @@ func TestNext(t *testing.T) {
 		{"a node alone", "a", 3, "", "", nil},
 		{"an unneeded standby", "a b c | d+", 3, "", "", nil},
 		{"joint", "a b c | d+", 5, "", "in progress", func(v *View) { v.Members.Outgoing = []uint64{1, 2, 3} }},
-		{"not recorded", "a b! c | d+", 3, "", "being recorded", func(v *View) { v.Shown = false }},
+		{"not recorded", "a b! c | d+", 3, "", "being recorded", func(v *View) { v.MembersPublished = false }},
 
 		{"a voter without files counts", "a b c | d+", 3, "", "", func(v *View) { v.Nodes = slices.Delete(v.Nodes, 1, 2) }},
 		{"join", "a b c | | d", 3, "add4", "d joins", nil},
@@ -121,12 +121,12 @@ func TestNext(t *testing.T) {
 		{"replaced: its successor goes first", "a b c! | d+ c=c+", 3, "promote5 demote3", "", nil},
 		{"replaced: the old one leaves", "a b | c! c=c+", 3, "remove3", "leaves", nil},
 		{"replaced: the old one returns later", "a b | c", 3, "remove3", "", func(v *View) {
-			v.Nodes = append(v.Nodes, Node{ID: 4, Name: "c", Since: time.Hour, Replaces: 3})
+			v.Nodes = append(v.Nodes, Node{ID: 4, Name: "c", MemberFor: time.Hour, Replaces: 3})
 			v.Members.Voters = append(v.Members.Voters, 4)
 		}},
 		{"the old one responds again", "a b c | c=c+", 3, "remove4", "responds again", nil},
 		{"the old one responded before it died", "a b c | c=c", 3, "", "the new c votes in place of the old one when",
-			func(v *View) { v.Nodes[2].Silent, v.Nodes[3].Since = time.Second, time.Second }},
+			func(v *View) { v.Nodes[2].Silent, v.Nodes[3].MemberFor = time.Second, time.Second }},
 		{"a dead one of 4 standbys is replaced", "a b c | d e f g! | g=g", 3, "add8", "", nil},
 		{"a dead standby is replaced", "a b c | d! d=d+", 3, "remove4", "", nil},
 
@@ -222,7 +222,7 @@ func TestRandomClusters(t *testing.T) {
 		}
 		ready := 0
 		for _, n := range v.Nodes {
-			if n.Ready && n.Wish == None && n.Silent == 0 && slices.Contains(v.Members.Learners, n.ID) {
+			if n.Ready && n.Wish == NoWish && n.Silent == 0 && slices.Contains(v.Members.Learners, n.ID) {
 				ready++
 			}
 		}
@@ -237,10 +237,10 @@ func describe(v View) string {
 }
 
 func randomView(r *rand.Rand) View {
-	v := View{Self: 1, Size: 1 + 2*r.IntN(3), Shown: true, SinceSwap: time.Hour, Timing: timing}
+	v := View{Self: 1, Size: 1 + 2*r.IntN(3), MembersPublished: true, SinceSwap: time.Hour, Timing: timing}
 	voters := 1 + 2*r.IntN(3)
 	for id := uint64(1); id <= uint64(voters+r.IntN(5)); id++ {
-		n := Node{ID: id, Name: fmt.Sprint("n", id), Since: time.Hour, Wish: []Wish{None, None, None, Leave, Rest, Vote}[r.IntN(6)]}
+		n := Node{ID: id, Name: fmt.Sprint("n", id), MemberFor: time.Hour, Wish: []Wish{NoWish, NoWish, NoWish, WishLeave, WishStandby, WishVoter}[r.IntN(6)]}
 		if id > 1 && r.IntN(4) == 0 && (id > uint64(voters) || 2*(alive(v)+1) > voters) {
 			n.Silent = time.Hour
 		}
@@ -275,7 +275,7 @@ func alive(v View) (n int) {
 // again.
 func successorOf(v View) (to uint64) {
 	for _, n := range v.Nodes {
-		if n.ID != v.Self && n.Silent == 0 && slices.Contains(v.Members.Voters, n.ID) && (to == 0 || n.Wish == Leave || n.Wish == Rest) {
+		if n.ID != v.Self && n.Silent == 0 && slices.Contains(v.Members.Voters, n.ID) && (to == 0 || n.Wish == WishLeave || n.Wish == WishStandby) {
 			to = n.ID
 		}
 	}
@@ -293,8 +293,8 @@ func apply(v *View, c consensus.Change) {
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
 		voter := slices.Contains(m.Voters, n.ID)
-		if n.Wish == Rest && !voter || n.Wish == Vote && voter {
-			n.Wish = None
+		if n.Wish == WishStandby && !voter || n.Wish == WishVoter && voter {
+			n.Wish = NoWish
 		}
 		n.Ready = !voter && n.Silent == 0
 	}
@@ -303,7 +303,7 @@ func apply(v *View, c consensus.Change) {
 func TestTracker(t *testing.T) {
 	var k Tracker
 	look := func(at time.Duration, term, commit, match uint64, silent time.Duration) Node {
-		k.Look(at, consensus.Status{Term: term, Commit: commit, Last: commit + 1, Members: []consensus.MemberStatus{{ID: 4, Match: match, Silent: silent}}}, timing)
+		k.Observe(at, consensus.Status{Term: term, Commit: commit, Last: commit + 1, Members: []consensus.MemberStatus{{ID: 4, Match: match, Silent: silent}}}, timing)
 		n := Node{ID: 4}
 		k.Fill(at, &n)
 		return n
@@ -326,14 +326,14 @@ func TestTracker(t *testing.T) {
 		{141 * s, 7, 90, 90, 0, 41 * s, true},
 		{142 * s, 8, 90, 90, 0, 0, false}, // another election
 	} {
-		if n := look(c.at, c.term, c.commit, c.match, c.silent); n.Since != c.since || n.Ready != c.ready {
-			t.Errorf("at %v: a member for %v, ready %v, want %v, %v", c.at, n.Since, n.Ready, c.since, c.ready)
+		if n := look(c.at, c.term, c.commit, c.match, c.silent); n.MemberFor != c.since || n.Ready != c.ready {
+			t.Errorf("at %v: a member for %v, ready %v, want %v, %v", c.at, n.MemberFor, n.Ready, c.since, c.ready)
 		}
 	}
 	if d := k.SinceSwap(152 * s); d != 10*s {
 		t.Errorf("the last swap was %v ago, want 10s: a new leader counts from its election", d)
 	}
-	k.Swapped(152 * s)
+	k.RecordSwap(152 * s)
 	if d := k.SinceSwap(153 * s); d != s {
 		t.Errorf("the last swap was %v ago, want 1s", d)
 	}
@@ -356,7 +356,7 @@ func TestStuckVoter(t *testing.T) {
 		{at: 3*hung + 1, match: 2},
 	} {
 		voter := consensus.MemberStatus{ID: 2, Voter: true, Match: c.match}
-		k.Look(c.at, consensus.Status{Term: 1, Commit: 9, Stalled: c.leaderStalled, Members: []consensus.MemberStatus{voter}}, timing)
+		k.Observe(c.at, consensus.Status{Term: 1, Commit: 9, Stalled: c.leaderStalled, Members: []consensus.MemberStatus{voter}}, timing)
 		n := Node{ID: 2}
 		k.Fill(c.at, &n)
 		if n.Stuck != c.stuck {

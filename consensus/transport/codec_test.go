@@ -20,7 +20,7 @@ func TestEnvelopeWithTooManyPartsIsNotDecoded(t *testing.T) {
 		"entries of two messages": bytes.Repeat(half, 2),
 		"other fields":            bytes.Repeat(field(raftField+1, nil), frame.MaxElements+1),
 	} {
-		in := inbound{check: func(*raftpb.Message) error { return nil }}
+		in := receivedEnvelope{check: func(*raftpb.Message) error { return nil }}
 		if err := in.decode(envelope); err == nil || !strings.Contains(err.Error(), frame.ErrTooMany.Error()) {
 			t.Errorf("%s: %v, want %v", name, err, frame.ErrTooMany)
 		}

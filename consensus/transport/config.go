@@ -24,9 +24,9 @@ const (
 	OldestProtocol = 1
 )
 
-// ErrLater means that a peer is refused only temporarily. If the error of
+// ErrTryAgain means that a peer is refused only temporarily. If the error of
 // Config.Authorize wraps it, the peer tries again instead of giving up.
-var ErrLater = errors.New("transport: try again later")
+var ErrTryAgain = errors.New("transport: try again later")
 
 // ErrClosed is returned by calls on a closed Transport.
 var ErrClosed = errors.New("transport: closed")
@@ -50,7 +50,7 @@ type Config struct {
 	// RemovePeer change the peers later.
 	Peers map[uint64]string
 	// Advertise is the host:port at which peers reach this node. Peers pass it to
-	// their Config.Moved. If it is empty, peers keep the address they have.
+	// their Config.OnPeerMoved. If it is empty, peers keep the address they have.
 	Advertise string
 	// ClientAddr is the host:port at which clients reach this node. Peers receive
 	// it in PeerInfo.
@@ -67,25 +67,25 @@ type Config struct {
 	Epoch func() uint64
 	// Level is the newest level that the node supports, for each Hello.
 	Level uint32
-	// Past returns the record of earlier runs in the node's data directory, for
+	// RunHistory returns the record of earlier runs in the node's data directory, for
 	// each Hello, Welcome and Refusal. A nil function means that peers don't
 	// receive it.
-	Past func() *peerpb.Past
+	RunHistory func() *peerpb.Past
 	// Authorize checks the Hello of a caller. Its From is a known peer, and its To
 	// is this node. by is the result of the caller's authentication. If Authorize
 	// returns an error, the caller is refused permanently, and its Handler.Refused
-	// receives the error text. If the error wraps a ForgottenRun, the caller also
-	// receives that run. If the error wraps ErrLater, the caller tries again. A nil
+	// receives the error text. If the error wraps a MissingRunError, the caller also
+	// receives that run. If the error wraps ErrTryAgain, the caller tries again. A nil
 	// function accepts all callers.
 	Authorize func(h *peerpb.Hello, by credentials.AuthInfo) error
-	// Unknown checks a Hello whose From is not a peer. To admit the caller, it
+	// AdmitUnknown checks a Hello whose From is not a peer. To admit the caller, it
 	// calls SetPeer and returns nil; Authorize is called next. An error has the
 	// same effect as an error of Authorize. If Unknown is nil, the caller tries
 	// again, since SetPeer may add it later.
-	Unknown func(h *peerpb.Hello, by credentials.AuthInfo) error
-	// Moved is called when an authorized peer connects and reports an address that
+	AdmitUnknown func(h *peerpb.Hello, by credentials.AuthInfo) error
+	// OnPeerMoved is called when an authorized peer connects and reports an address that
 	// differs from the one this node has for it. Moved may call SetPeer.
-	Moved func(id uint64, addr string)
+	OnPeerMoved func(id uint64, addr string)
 
 	Handler Handler // required
 
@@ -110,10 +110,10 @@ type Config struct {
 	DialCredentials func(id uint64) credentials.TransportCredentials
 
 	Limits Limits
-	// Surplus, if not nil, is called for each connection that is closed because of
+	// OnConnLimit, if not nil, is called for each connection that is closed because of
 	// Limits.Conns. It runs on the goroutine that accepts connections.
-	Surplus func(conns int)
-	Logger  *slog.Logger // nil discards
+	OnConnLimit func(conns int)
+	Logger      *slog.Logger // nil discards
 }
 
 // SnapshotMeta describes the state in a snapshot stream.
@@ -127,7 +127,7 @@ type PeerInfo struct {
 	Name, Version          string
 	ClientAddr             string // "" if unknown
 	ClusterID, Incarnation []byte
-	Past                   *peerpb.Past // nil if unknown
+	RunHistory             *peerpb.Past // nil if unknown
 }
 
 // Handler receives messages from peers and events about them, on goroutines of the
@@ -212,19 +212,19 @@ func (c Config) withDefaults() Config {
 	if c.Epoch == nil {
 		c.Epoch = func() uint64 { return 0 }
 	}
-	if c.Past == nil {
-		c.Past = func() *peerpb.Past { return nil }
+	if c.RunHistory == nil {
+		c.RunHistory = func() *peerpb.Past { return nil }
 	}
 	if c.Authorize == nil {
 		c.Authorize = func(*peerpb.Hello, credentials.AuthInfo) error { return nil }
 	}
-	if c.Unknown == nil {
-		c.Unknown = func(h *peerpb.Hello, _ credentials.AuthInfo) error {
-			return fmt.Errorf("%w: node %d is not a peer of %d", ErrLater, h.GetFrom(), c.ID)
+	if c.AdmitUnknown == nil {
+		c.AdmitUnknown = func(h *peerpb.Hello, _ credentials.AuthInfo) error {
+			return fmt.Errorf("%w: node %d is not a peer of %d", ErrTryAgain, h.GetFrom(), c.ID)
 		}
 	}
-	if c.Moved == nil {
-		c.Moved = func(uint64, string) {}
+	if c.OnPeerMoved == nil {
+		c.OnPeerMoved = func(uint64, string) {}
 	}
 	if c.Credentials == nil {
 		c.Credentials = insecure.NewCredentials()

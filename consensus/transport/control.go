@@ -11,13 +11,13 @@ import (
 // openControl opens the control lane. If it succeeds, the peer has accepted the Hello, and
 // the route has carried a packet of full size. More padding would prove no more, and would
 // make it harder to connect over a link that loses packets.
-func (s *session) openControl(cc *client) error {
+func (s *peerSession) openControl(cc *peerConn) error {
 	stream, err := peerpb.NewMeshClient(cc).Control(s.ctx)
 	if err != nil {
 		return err
 	}
 	var first peerpb.Report
-	if err := s.greet(stream, packetBytes(cc.raw), &first); err != nil {
+	if err := s.sendHello(stream, packetBytes(cc.raw), &first); err != nil {
 		return err
 	}
 	s.control = newLane(cc, stream)
@@ -33,9 +33,9 @@ const silentPings = 2
 // keepPinging pings the peer until the session ends, and ends it after a long silence.
 // It counts pings instead of time, so that a pause of this process is not held against
 // the peer. All sessions ping at the same moment, which wakes an idle node only once.
-func (s *session) keepPinging() {
+func (s *peerSession) keepPinging() {
 	limits := s.l.t.c.Limits
-	patience := max(silentPings, int((limits.Ping+limits.Silence)/pingInterval))
+	patience := max(silentPings, int((limits.PingAfter+limits.AckTimeout)/pingInterval))
 	for {
 		now := time.Now()
 		next := now.Round(pingInterval).Add(pingInterval)
@@ -52,7 +52,7 @@ func (s *session) keepPinging() {
 }
 
 // recordPing counts a ping, and returns the number of pings since the last answer.
-func (s *session) recordPing() int {
+func (s *peerSession) recordPing() int {
 	s.l.mu.Lock()
 	defer s.l.mu.Unlock()
 	s.unanswered++
@@ -63,7 +63,7 @@ func (s *session) recordPing() int {
 }
 
 // recordAnswer records that the route works in both directions.
-func (s *session) recordAnswer() {
+func (s *peerSession) recordAnswer() {
 	s.l.mu.Lock()
 	defer s.l.mu.Unlock()
 	if s.unanswered >= silentPings {
@@ -74,7 +74,7 @@ func (s *session) recordAnswer() {
 
 // receiveReports reads the control lane until it ends. It then ends the session, unless
 // the main lane has yet to be drained.
-func (s *session) receiveReports() {
+func (s *peerSession) receiveReports() {
 	for {
 		var r peerpb.Report
 		err := s.control.stream.RecvMsg(&r)
@@ -91,7 +91,7 @@ func (s *session) receiveReports() {
 	}
 }
 
-func (s *session) recordRoutes(routes routeTable) {
+func (s *peerSession) recordRoutes(routes routeTable) {
 	s.l.mu.Lock()
 	defer s.l.mu.Unlock()
 	if !routes.equal(s.routes) {

@@ -51,8 +51,8 @@ func (l *link) holdDown(via route) {
 	time.AfterFunc(length, l.t.routesChanged.Notify)
 }
 
-// forgive forgets the stalls of a route.
-func (l *link) forgive(via route) {
+// clearHoldDown forgets the stalls of a route.
+func (l *link) clearHoldDown(via route) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.holdDowns.remove(via)

@@ -154,14 +154,14 @@ func TestWantedRoutes(t *testing.T) {
 	offered := []route{held, {3}, {4, 5}}
 	for _, row := range []struct {
 		name     string
-		session  *session
+		session  *peerSession
 		snapshot bool
 		want     []route
 	}{
 		{"no session", nil, false, []route{{3}, {4, 5}, held}},
-		{"silent session", &session{via: route{6}, unanswered: silentPings}, true, []route{{3}, {4, 5}, held}},
-		{"working session", &session{via: route{6, 7}}, false, []route{{3}}},
-		{"snapshot", &session{via: route{6, 7}}, true, nil},
+		{"silent session", &peerSession{via: route{6}, unanswered: silentPings}, true, []route{{3}, {4, 5}, held}},
+		{"working session", &peerSession{via: route{6, 7}}, false, []route{{3}}},
+		{"snapshot", &peerSession{via: route{6, 7}}, true, nil},
 	} {
 		l := &link{session: row.session, sendingSnapshot: row.snapshot}
 		l.holdDowns.add(held, time.Now().Add(time.Hour))
@@ -173,8 +173,8 @@ func TestWantedRoutes(t *testing.T) {
 
 // link.run dials the direct route itself, unless it uses a tunnel.
 func TestDirectScoutOnlyLeavesTunnels(t *testing.T) {
-	silent := &session{unanswered: silentPings}
-	for s, want := range map[*session]int{nil: 0, {}: 0, silent: 0, {via: route{2}}: 1} {
+	silent := &peerSession{unanswered: silentPings}
+	for s, want := range map[*peerSession]int{nil: 0, {}: 0, silent: 0, {via: route{2}}: 1} {
 		if got := (&link{session: s}).wantedDirect(); len(got) != want {
 			t.Errorf("with the session %+v, routes %v are wanted", s, got)
 		}

@@ -18,7 +18,7 @@ type outbox struct {
 
 	urgent, normal []*raftpb.Message // not yet sent; normal[next] is the next normal message
 	next           int
-	forwards       []forward
+	forwards       []forwardBatch
 	hashes         []*peerpb.StateHash
 
 	env      peerpb.Envelope
@@ -99,7 +99,7 @@ func (o *outbox) add(l *link, m *raftpb.Message) bool {
 	if o.size > 0 && o.size+n > l.t.c.Limits.EnvelopeBytes {
 		return false
 	}
-	o.bytes += estimate(m)
+	o.bytes += estimateSize(m)
 	o.count++
 	at := len(o.buf)
 	// Grow allocates more than n bytes. Protobuf would allocate only n, and
@@ -117,7 +117,7 @@ func (o *outbox) add(l *link, m *raftpb.Message) bool {
 }
 
 // addForward adds as many commands as fit, and reports whether these were all.
-func (o *outbox) addForward(l *link, f *forward) bool {
+func (o *outbox) addForward(l *link, f *forwardBatch) bool {
 	n := 0
 	for ; n < len(f.ids); n++ {
 		size := len(f.data[n]) + commandOverhead

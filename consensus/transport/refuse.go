@@ -12,12 +12,12 @@ import (
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
-// ForgottenRun is a run of a peer that this node has seen but that is missing in
+// MissingRunError is a run of a peer that this node has seen but that is missing in
 // the peer's data directory. If the error of Config.Authorize wraps it, the peer
 // receives the run and can check that its directory lacks it.
-type ForgottenRun struct{ Number, ID uint64 }
+type MissingRunError struct{ Number, ID uint64 }
 
-func (r *ForgottenRun) Error() string {
+func (r *MissingRunError) Error() string {
 	return fmt.Sprintf("its data directory has no record of run %d", r.Number)
 }
 
@@ -41,7 +41,7 @@ func (t *Transport) refusal(h *peerpb.Hello, err error) error {
 	if err == nil {
 		return nil
 	}
-	if errors.Is(err, ErrLater) {
+	if errors.Is(err, ErrTryAgain) {
 		t.c.Logger.Debug("peer must try again", "peer", h.GetFrom(), "name", h.GetName(), "err", err)
 		return status.Error(codes.Unavailable, err.Error())
 	}
@@ -49,8 +49,8 @@ func (t *Transport) refusal(h *peerpb.Hello, err error) error {
 	t.refusals.Add("peer", fmt.Sprintf("%d %.1000s", from, err), func(times int) {
 		t.c.Logger.Warn("peer refused", "peer", from, "name", name, "err", err, "times", times)
 	})
-	own := &peerpb.Refusal{ClusterId: t.c.ClusterID(), Incarnation: t.c.Incarnation, Founded: t.c.Past().GetFounded(), Epoch: t.c.Epoch()}
-	if run := (*ForgottenRun)(nil); errors.As(err, &run) {
+	own := &peerpb.Refusal{ClusterId: t.c.ClusterID(), Incarnation: t.c.Incarnation, Founded: t.c.RunHistory().GetFounded(), Epoch: t.c.Epoch()}
+	if run := (*MissingRunError)(nil); errors.As(err, &run) {
 		own.Run, own.RunId = run.Number, run.ID
 	}
 	s := status.New(codes.FailedPrecondition, err.Error())
@@ -86,8 +86,8 @@ func refusedError(err error) *RefusedError {
 	return e
 }
 
-// incoming is a Messages stream from a peer. Streams are compared by pointer.
-type incoming struct {
+// incomingStream is a Messages stream from a peer. Streams are compared by pointer.
+type incomingStream struct {
 	hello   *peerpb.Hello
 	by      credentials.AuthInfo
 	refused error // if not nil, the next message ends the stream with this error; guarded by link.mu
@@ -107,9 +107,9 @@ func (t *Transport) Incoming(id uint64) *peerpb.Hello {
 	return l.incoming.hello
 }
 
-// Reconsider calls Config.Authorize again for all peers that are connected to this
+// Reauthorize calls Config.Authorize again for all peers that are connected to this
 // node. If a peer is refused, its next message ends the stream.
-func (t *Transport) Reconsider() {
+func (t *Transport) Reauthorize() {
 	for _, l := range *t.links.Load() {
 		l.mu.Lock()
 		in := l.incoming
@@ -127,7 +127,7 @@ func (t *Transport) Reconsider() {
 var errReplaced = status.Error(codes.Aborted, "replaced by another stream, or removed")
 
 // checkIncoming returns an error if the stream must end.
-func (l *link) checkIncoming(in *incoming) error {
+func (l *link) checkIncoming(in *incomingStream) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.incoming != in {
@@ -149,7 +149,7 @@ func (l *link) checkControl(session uint64) error {
 
 // removeIncoming records the end of a stream from the peer. It reports whether in
 // was the newest stream.
-func (l *link) removeIncoming(in *incoming) bool {
+func (l *link) removeIncoming(in *incomingStream) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.incoming != in {

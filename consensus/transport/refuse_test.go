@@ -42,23 +42,23 @@ func TestReconsider(t *testing.T) {
 		var refuse atomic.Bool
 		got := make(chan error, 1)
 		ns := nodes(t, 2, func(c *Config) {
-			c.Past = func() *peerpb.Past { return &peerpb.Past{Run: c.ID, Runs: []uint64{c.ID}, Founded: true} }
+			c.RunHistory = func() *peerpb.Past { return &peerpb.Past{Run: c.ID, Runs: []uint64{c.ID}, Founded: true} }
 			if c.ID == 2 {
 				c.Handler = refusalRecorder{c.Handler.(*recorder), got}
 				return
 			}
 			c.Authorize = func(*peerpb.Hello, credentials.AuthInfo) error {
 				if refuse.Load() {
-					return fmt.Errorf("an old copy: %w", &ForgottenRun{Number: 7, ID: 9})
+					return fmt.Errorf("an old copy: %w", &MissingRunError{Number: 7, ID: 9})
 				}
 				return nil
 			}
 		})
-		if p, _ := ns[0].Peer(2); p.Past.GetRun() != 2 || ns[0].Incoming(2).GetPast().GetRun() != 2 {
+		if p, _ := ns[0].Peer(2); p.RunHistory.GetRun() != 2 || ns[0].Incoming(2).GetPast().GetRun() != 2 {
 			t.Errorf("node 1 knows %v of node 2", p)
 		}
 		refuse.Store(true)
-		ns[0].Reconsider()
+		ns[0].Reauthorize()
 		ns[1].Send([]*raftpb.Message{message(raftpb.MsgApp, 2, 1, 1, 1)})
 		var e *RefusedError
 		if err := <-got; !errors.As(err, &e) {

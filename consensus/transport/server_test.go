@@ -120,7 +120,7 @@ func TestHello(t *testing.T) {
 
 func TestNoHello(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, _, _ := startNode(t, func(c *Config) { c.Limits.Handshake = 500 * time.Millisecond })
+		p, _, _ := startNode(t, func(c *Config) { c.Limits.HandshakeTimeout = 500 * time.Millisecond })
 		s, err := p.Messages(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -233,7 +233,7 @@ func TestConnectionLimit(t *testing.T) {
 		var surplus atomic.Int32
 		p, tr, _ := startNode(t, func(c *Config) {
 			c.Limits.Conns = 2
-			c.Surplus = func(conns int) { surplus.Add(int32(conns)) }
+			c.OnConnLimit = func(conns int) { surplus.Add(int32(conns)) }
 		})
 		s := openMessages(t, p)
 		addr := tr.c.Listener.Addr().String()
@@ -290,7 +290,7 @@ func FuzzEnvelope(f *testing.F) {
 	f.Cleanup(func() { _ = tr.Close() })
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r.msgs, r.forwards, r.hashes = nil, nil, nil
-		in := tr.inbound(2)
+		in := tr.newReceivedEnvelope(2)
 		if err := newCodec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(bytes.Clone(b))}, in); err != nil {
 			t.Fatal(err)
 		}

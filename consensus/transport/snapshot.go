@@ -68,8 +68,8 @@ func (l *link) streamSnapshot(m *raftpb.Message) error {
 	if err != nil {
 		return fmt.Errorf("transport: encode a snapshot message: %w", err)
 	}
-	s, options := l.besideSession()
-	err = l.callSnapshot(l.lifetime(s), options, raw, r)
+	s, options := l.extraConnOptions()
+	err = l.callSnapshot(l.contextOf(s), options, raw, r)
 	if s != nil && status.Code(err) == codes.Unavailable {
 		s.cancel(err) // its lanes carry too little meanwhile to notice a stall
 	}

@@ -30,7 +30,7 @@ import (
 // longTimeouts sets limits that only a hang exceeds. Tests on TCP use it if no
 // connection may be lost.
 func longTimeouts(c *Config) {
-	c.Limits.Handshake, c.Limits.Ping, c.Limits.Silence = hangLimit, hangLimit, hangLimit
+	c.Limits.HandshakeTimeout, c.Limits.PingAfter, c.Limits.AckTimeout = hangLimit, hangLimit, hangLimit
 }
 
 func TestThreeNodes(t *testing.T) {
@@ -126,7 +126,7 @@ func TestRefusedHello(t *testing.T) {
 		}
 		c2.Authorize = func(h *peerpb.Hello, _ credentials.AuthInfo) error {
 			sleep.Wake(later)
-			return fmt.Errorf("busy: %w", ErrLater)
+			return fmt.Errorf("busy: %w", ErrTryAgain)
 		}
 		start(t, c1)
 		start(t, c2)
@@ -317,12 +317,12 @@ func TestMoved(t *testing.T) {
 		ca := config(1, lis, a, []string{lis.Addr().String(), network.Free()}) // wrong address of node 2
 		var ta *Transport
 		var moved []string // needs no lock, since the calls don't overlap
-		ca.Moved = func(id uint64, addr string) {
+		ca.OnPeerMoved = func(id uint64, addr string) {
 			moved = append(moved, fmt.Sprint(id, " ", addr))
 			ta.SetPeer(id, addr)
 		}
 		admit := make(chan struct{})
-		ca.Unknown = func(h *peerpb.Hello, _ credentials.AuthInfo) error {
+		ca.AdmitUnknown = func(h *peerpb.Hello, _ credentials.AuthInfo) error {
 			select {
 			case <-admit:
 				ta.SetPeer(h.GetFrom(), h.GetPeerAddr())
@@ -358,13 +358,13 @@ func TestMoved(t *testing.T) {
 	})
 }
 
-// wire is a network whose connections can be frozen: data no longer arrives in
+// freezableNetwork is a network whose connections can be frozen: data no longer arrives in
 // either direction, without an error.
-type wire struct {
+type freezableNetwork struct {
 	frozen chan struct{} // closed by freeze
 }
 
-func (w *wire) dial(ctx context.Context, addr string) (net.Conn, error) {
+func (w *freezableNetwork) dial(ctx context.Context, addr string) (net.Conn, error) {
 	select {
 	case <-w.frozen:
 		<-ctx.Done()
@@ -375,17 +375,17 @@ func (w *wire) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &wireConn{Conn: c, w: w, closed: make(chan struct{})}, nil
+	return &freezableConn{Conn: c, w: w, closed: make(chan struct{})}, nil
 }
 
-type wireConn struct {
+type freezableConn struct {
 	net.Conn
-	w      *wire
+	w      *freezableNetwork
 	once   sync.Once
 	closed chan struct{}
 }
 
-func (c *wireConn) Read(p []byte) (int, error) {
+func (c *freezableConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	select {
 	case <-c.w.frozen:
@@ -396,7 +396,7 @@ func (c *wireConn) Read(p []byte) (int, error) {
 	}
 }
 
-func (c *wireConn) Write(p []byte) (int, error) {
+func (c *freezableConn) Write(p []byte) (int, error) {
 	select {
 	case <-c.w.frozen:
 		return len(p), nil
@@ -405,7 +405,7 @@ func (c *wireConn) Write(p []byte) (int, error) {
 	}
 }
 
-func (c *wireConn) Close() error {
+func (c *freezableConn) Close() error {
 	c.once.Do(func() { close(c.closed) })
 	return c.Conn.Close()
 }
@@ -414,7 +414,7 @@ func (c *wireConn) Close() error {
 // seconds, even though no connection was closed.
 func TestHalfOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &wire{frozen: make(chan struct{})}
+		w := &freezableNetwork{frozen: make(chan struct{})}
 		ns := nodes(t, 2, func(c *Config) { c.Dial = w.dial })
 		ns[0].clearEvents()
 		began := time.Now()

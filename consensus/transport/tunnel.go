@@ -30,7 +30,7 @@ func (l *link) dialTunnel(ctx context.Context, o dialOptions) (net.Conn, error) 
 	var stream peerpb.Mesh_TunnelClient
 	var response *peerpb.TunnelFrame
 	firstHop := dialOptions{timeout: o.limit(), ping: bulkPing}
-	cc, err := relay.call(ctx, firstHop, func(cc *client) (err error) {
+	cc, err := relay.dialAndStart(ctx, firstHop, func(cc *peerConn) (err error) {
 		stop := context.AfterFunc(ctx, cc.close)
 		defer stop()
 		stream, err = peerpb.NewMeshClient(cc).Tunnel(relay.ctx)
@@ -62,7 +62,7 @@ func (l *link) dialTunnel(ctx context.Context, o dialOptions) (net.Conn, error) 
 // tunnelConn is the caller's end of a tunnel.
 type tunnelConn struct {
 	net.Conn
-	relay *client
+	relay *peerConn
 }
 
 func (c *tunnelConn) Close() error {
@@ -96,14 +96,14 @@ func (m *meshServer) Tunnel(stream peerpb.Mesh_TunnelServer) error {
 	defer cancel()
 	defer context.AfterFunc(from.ctx, cancel)()
 	defer context.AfterFunc(to.ctx, cancel)()
-	conn, err := to.dialBytes(ctx, dialOptions{via: first.GetRoute().GetVia(), timeout: t.c.Limits.Handshake})
+	conn, err := to.dialRaw(ctx, dialOptions{via: first.GetRoute().GetVia(), timeout: t.c.Limits.HandshakeTimeout})
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return stream.Send(&peerpb.TunnelFrame{Refused: true})
 	}
 	if err != nil {
 		return status.Errorf(codes.Unavailable, "dial node %d: %v", to.id, err)
 	}
-	setUserTimeout(conn, t.c.Limits.Silence)
+	setUserTimeout(conn, t.c.Limits.AckTimeout)
 	_ = stream.Send(&peerpb.TunnelFrame{}) // if it fails, splice returns at once
 	t.splice(ctx, stream, conn)
 	return nil
@@ -121,7 +121,7 @@ func (t *Transport) checkRoute(from uint64, r *peerpb.Route) (*link, error) {
 	if to == nil {
 		return nil, status.Errorf(codes.NotFound, "node %d is not a peer of %d", r.GetTo(), t.c.ID)
 	}
-	if len(r.GetVia()) == 0 && !to.verified.Load() {
+	if len(r.GetVia()) == 0 && !to.addrVerified.Load() {
 		return nil, status.Errorf(codes.NotFound, "node %d has never reached node %d directly", t.c.ID, to.id)
 	}
 	return to, nil

@@ -157,12 +157,12 @@ func TestRemovalEndsTunnels(t *testing.T) {
 func TestDetoursBeginWithDirectLinks(t *testing.T) {
 	tr := &Transport{c: Config{ID: 1}}
 	tr.links.Store(&map[uint64]*link{
-		2: {session: &session{routes: routeTable{5: {4}}}},
-		3: {session: &session{via: route{2}, routes: routeTable{5: nil}}},
-		4: {session: &session{routes: routeTable{2: nil}}},
+		2: {session: &peerSession{routes: routeTable{5: {4}}}},
+		3: {session: &peerSession{via: route{2}, routes: routeTable{5: nil}}},
+		4: {session: &peerSession{routes: routeTable{2: nil}}},
 		5: {},
 	})
-	if got, want := tr.detours(5), []route{{2, 4}}; !slices.EqualFunc(got, want, slices.Equal) {
+	if got, want := tr.relayedRoutes(5), []route{{2, 4}}; !slices.EqualFunc(got, want, slices.Equal) {
 		t.Errorf("detours = %v, want %v", got, want)
 	}
 }

@@ -18,7 +18,7 @@ import (
 // may be lost until Close or a later call with sync succeeds. A HardState without
 // entries is then not even written, but becomes part of the next batch.
 //
-// ErrGap, ErrCommitted, ErrBeyond and ErrTooLarge reject the call and change
+// ErrGap, ErrCommitted, ErrNotInLog and ErrTooLarge reject the call and change
 // nothing. Any other error is final: this and every later change returns it.
 func (l *Log) Append(hs *raftpb.HardState, entries []*raftpb.Entry, sync bool) error {
 	l.wmu.Lock()
@@ -83,7 +83,7 @@ func (l *Log) validate(hs *raftpb.HardState, entries []*raftpb.Entry) ([]*raftpb
 		last = entries[len(entries)-1].GetIndex()
 	}
 	if hs.GetCommit() > last {
-		return nil, fmt.Errorf("%w: commit %d, last entry %d", ErrBeyond, hs.GetCommit(), last)
+		return nil, fmt.Errorf("%w: commit %d, last entry %d", ErrNotInLog, hs.GetCommit(), last)
 	}
 	return entries, nil
 }
@@ -127,7 +127,7 @@ type batch struct {
 
 // encode stores b in l.buf, with space for the header. It returns the refs of the
 // entries, with offsets relative to the batch. The caller holds wmu.
-func (l *Log) encode(b batch, withBase bool) []ref {
+func (l *Log) encode(b batch, withBase bool) []entryRef {
 	buf := append(l.buf[:0], make([]byte, batchHeaderLen)...)
 	switch {
 	case b.reset != nil:
@@ -138,11 +138,11 @@ func (l *Log) encode(b batch, withBase bool) []ref {
 	if b.hs.set {
 		buf = appendUints(buf, recordHardState, b.hs.term, b.hs.vote, b.hs.commit)
 	}
-	refs := make([]ref, len(b.entries))
+	refs := make([]entryRef, len(b.entries))
 	for i, e := range b.entries {
 		var off, size int
 		buf, off, size = appendEntry(buf, e)
-		refs[i] = ref{term: e.GetTerm(), off: uint32(off), size: uint32(size), proto: uint32(bodyOf(e).protoSize())}
+		refs[i] = entryRef{term: e.GetTerm(), off: uint32(off), size: uint32(size), proto: uint32(bodyOf(e).protoSize())}
 	}
 	l.buf = buf
 	return refs
@@ -222,7 +222,7 @@ func (l *Log) zeroAhead(s *segment, end int64) error {
 }
 
 // publish makes a written batch visible to readers. The caller holds wmu.
-func (l *Log) publish(b batch, refs []ref, start int64) error {
+func (l *Log) publish(b batch, refs []entryRef, start int64) error {
 	s := l.active
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 // the next batch stores the new base. Compact does nothing if index is at or below
 // the current base.
 //
-// It returns ErrBeyond if index is not in the log or has another term. Any other
+// It returns ErrNotInLog if index is not in the log or has another term. Any other
 // error is final, as in Append.
 func (l *Log) Compact(index, term uint64) error {
 	l.rmu.Lock()
@@ -41,10 +41,10 @@ func (l *Log) compact(index, term uint64) (dead int, err error) {
 		return 0, nil
 	}
 	if index > x.last() {
-		return 0, fmt.Errorf("%w: compact to %d, last entry %d", ErrBeyond, index, x.last())
+		return 0, fmt.Errorf("%w: compact to %d, last entry %d", ErrNotInLog, index, x.last())
 	}
 	if have := x.refs[index-x.lo].term; have != term {
-		return 0, fmt.Errorf("%w: compact to %d of term %d, but the entry has term %d", ErrBeyond, index, term, have)
+		return 0, fmt.Errorf("%w: compact to %d of term %d, but the entry has term %d", ErrNotInLog, index, term, have)
 	}
 	l.mu.Lock()
 	err = x.compact(index, term)
@@ -72,7 +72,7 @@ func (l *Log) compact(index, term uint64) (dead int, err error) {
 // The commit point is one batch, the first of a new segment, so a crash leaves the
 // old log or the new one. The old segments are removed afterwards.
 //
-// Reset returns ErrBeyond if hs.Commit is above index. Any other error is final, as
+// Reset returns ErrNotInLog if hs.Commit is above index. Any other error is final, as
 // in Append.
 func (l *Log) Reset(index, term uint64, hs *raftpb.HardState) error {
 	l.rmu.Lock()
@@ -93,7 +93,7 @@ func (l *Log) reset(to Position, hs *raftpb.HardState) (dead int, err error) {
 		return 0, err
 	}
 	if hs.GetCommit() > to.Index {
-		return 0, fmt.Errorf("%w: commit %d, reset to %d", ErrBeyond, hs.GetCommit(), to.Index)
+		return 0, fmt.Errorf("%w: commit %d, reset to %d", ErrNotInLog, hs.GetCommit(), to.Index)
 	}
 	h := l.index.hs
 	if hs != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// built is a closed log of several segments, with its expected content.
-type built struct {
+// closedLog is a closed log of several segments, with its expected content.
+type closedLog struct {
 	fs            *faultfs.MemFS
 	full, without *model // with and without the last batch
 	files         []string
@@ -22,9 +22,9 @@ type built struct {
 }
 
 // build appends synced batches. The last one has an entry of lastBytes.
-func build(t *testing.T, lastBytes int) built {
+func build(t *testing.T, lastBytes int) closedLog {
 	t.Helper()
-	b := built{fs: faultfs.New(), full: &model{}}
+	b := closedLog{fs: faultfs.New(), full: &model{}}
 	l := open(t, small(b.fs))
 	for i := uint64(1); i <= 12; i++ {
 		must(t, l.Append(hard(1, 1, i-1), span(i, 1, 1, int(200*(i%5))+20), true))
@@ -46,7 +46,7 @@ func build(t *testing.T, lastBytes int) built {
 }
 
 // outcome opens fs and returns "full", "tail lost", or "damage" with the error.
-func (b *built) outcome(t *testing.T, fs *faultfs.MemFS) (string, *wal.CorruptError) {
+func (b *closedLog) outcome(t *testing.T, fs *faultfs.MemFS) (string, *wal.CorruptError) {
 	t.Helper()
 	l, err := wal.Open(small(fs))
 	if err != nil {
@@ -393,11 +393,11 @@ func TestTorn(t *testing.T) {
 	b := build(t, 1400)
 	name := b.files[len(b.files)-1]
 	l := open(t, small(replaced(t, b.fs, name, func(d []byte) []byte { clear(d[b.tail[0]+512 : b.tail[0]+1024]); return d })))
-	want := wal.Torn{Segment: filepath.Base(name), Offset: b.tail[0], Bytes: b.tail[1] - b.tail[0]}
-	if got := l.Torn(); got == nil || *got != want {
+	want := wal.TornTail{Segment: filepath.Base(name), Offset: b.tail[0], Bytes: b.tail[1] - b.tail[0]}
+	if got := l.TornTail(); got == nil || *got != want {
 		t.Errorf("Torn is %+v, want %+v", got, want)
 	}
-	if l := open(t, small(b.fs)); l.Torn() != nil {
-		t.Errorf("Torn is %+v for an intact log", l.Torn())
+	if l := open(t, small(b.fs)); l.TornTail() != nil {
+		t.Errorf("Torn is %+v for an intact log", l.TornTail())
 	}
 }

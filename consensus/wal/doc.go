@@ -84,7 +84,7 @@
 //
 // Without its newest segment, a log looks as it did before that segment was created.
 // So the caller saves the number of each new segment elsewhere (Options.OnSegment),
-// and gives it to Open (Options.Newest). The number is saved when the segment is
+// and gives it to Open (Options.NewestSegment). The number is saved when the segment is
 // durable, and before its first batch. It may be too low, but never too high.
 //
 // Open can't detect every loss. If the newest batch, or group of batches, was
@@ -148,7 +148,7 @@
 // # Errors
 //
 // Open returns ErrForeign, ErrNewerFormat, *CorruptError or a file system error.
-// Append, Compact and Reset reject a call with ErrGap, ErrCommitted, ErrBeyond or
+// Append, Compact and Reset reject a call with ErrGap, ErrCommitted, ErrNotInLog or
 // ErrTooLarge; any other error is final. Entries returns raft.ErrCompacted,
 // raft.ErrUnavailable or *CorruptError. After Close, all four return ErrClosed.
 package wal

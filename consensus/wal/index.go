@@ -6,8 +6,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// ref locates the record body of an entry.
-type ref struct {
+// entryRef locates the record body of an entry.
+type entryRef struct {
 	term    uint64
 	segment uint32 // low 32 bits of the segment's sequence number
 	off     uint32
@@ -15,23 +15,23 @@ type ref struct {
 	proto   uint32 // proto.Size of the entry
 }
 
-// index describes the entries of the log without their data. Append and replay
+// entryIndex describes the entries of the log without their data. Append and replay
 // change it with the same methods, so Open restores what Append accepted.
 //
 // Outside replay, lo is base+1 and refs[i] describes entry lo+i. If the oldest
 // segments were removed, lo may be above base+1 during replay, until the record of
 // the compaction is read.
-type index struct {
+type entryIndex struct {
 	base, baseTerm uint64 // last compacted entry
 	lo             uint64
-	refs           []ref
+	refs           []entryRef
 	hs             hardState
 }
 
-func (x *index) last() uint64 { return x.lo + uint64(len(x.refs)) - 1 }
+func (x *entryIndex) last() uint64 { return x.lo + uint64(len(x.refs)) - 1 }
 
 // put adds entry i. If it exists, put replaces it and drops all later entries.
-func (x *index) put(i uint64, r ref) error {
+func (x *entryIndex) put(i uint64, r entryRef) error {
 	switch {
 	case i <= x.base:
 		return fmt.Errorf("entry %d is at or below the base %d", i, x.base)
@@ -45,7 +45,7 @@ func (x *index) put(i uint64, r ref) error {
 }
 
 // compact drops the entries up to i.
-func (x *index) compact(i, term uint64) error {
+func (x *entryIndex) compact(i, term uint64) error {
 	if i < x.base || i > x.last() {
 		return fmt.Errorf("base %d is outside the log, which has %d to %d", i, x.base, x.last())
 	}
@@ -59,7 +59,7 @@ func (x *index) compact(i, term uint64) error {
 }
 
 // reset drops all entries. The next entry is i+1.
-func (x *index) reset(i, term uint64) {
+func (x *entryIndex) reset(i, term uint64) {
 	x.base = i
 	x.baseTerm = term
 	x.lo = i + 1
@@ -69,19 +69,19 @@ func (x *index) reset(i, term uint64) {
 
 // raiseCommit keeps the commit index at or above the base: compacted entries were
 // committed, and raft rejects a lower commit index at its start.
-func (x *index) raiseCommit() {
+func (x *entryIndex) raiseCommit() {
 	if x.hs.commit < x.base {
 		x.hs.commit, x.hs.set = x.base, true
 	}
 }
 
-func (x *index) setHardState(h hardState) {
+func (x *entryIndex) setHardState(h hardState) {
 	x.hs = h
 	x.raiseCommit()
 }
 
 // check verifies the index after replay.
-func (x *index) check() error {
+func (x *entryIndex) check() error {
 	if x.lo > x.base+1 {
 		return fmt.Errorf("entries %d to %d are missing: an older segment was removed", x.base+1, x.lo-1)
 	}
@@ -91,10 +91,10 @@ func (x *index) check() error {
 	return nil
 }
 
-// cache holds the newest entries up to a number of bytes. They are consecutive and
+// entryCache holds the newest entries up to a number of bytes. They are consecutive and
 // end with the last entry of the log. The entries are shared with the caller of
 // Append and never changed.
-type cache struct {
+type entryCache struct {
 	lo      uint64 // index of entries[0]
 	entries []*raftpb.Entry
 	bytes   int64
@@ -105,7 +105,7 @@ func entryCost(e *raftpb.Entry) int64 { return int64(len(e.GetData())) + cacheOv
 
 // add appends e and evicts the oldest entries if necessary. It first drops the
 // entries that e replaces.
-func (c *cache) add(e *raftpb.Entry) {
+func (c *entryCache) add(e *raftpb.Entry) {
 	if i := e.GetIndex(); len(c.entries) == 0 || i < c.lo || i > c.lo+uint64(len(c.entries)) {
 		c.clear()
 		c.lo = i
@@ -120,7 +120,7 @@ func (c *cache) add(e *raftpb.Entry) {
 }
 
 // dropBack keeps the first n entries.
-func (c *cache) dropBack(n int) {
+func (c *entryCache) dropBack(n int) {
 	for i := n; i < len(c.entries); i++ {
 		c.bytes -= entryCost(c.entries[i])
 		c.entries[i] = nil
@@ -128,7 +128,7 @@ func (c *cache) dropBack(n int) {
 	c.entries = c.entries[:n]
 }
 
-func (c *cache) dropFront() {
+func (c *entryCache) dropFront() {
 	c.bytes -= entryCost(c.entries[0])
 	c.entries[0] = nil
 	c.entries = c.entries[1:]
@@ -136,16 +136,16 @@ func (c *cache) dropFront() {
 }
 
 // compact drops the entries up to i.
-func (c *cache) compact(i uint64) {
+func (c *entryCache) compact(i uint64) {
 	for len(c.entries) > 0 && c.lo <= i {
 		c.dropFront()
 	}
 }
 
-func (c *cache) clear() { c.entries, c.bytes = nil, 0 }
+func (c *entryCache) clear() { c.entries, c.bytes = nil, 0 }
 
 // get returns entry i, or nil if it is not in the cache.
-func (c *cache) get(i uint64) *raftpb.Entry {
+func (c *entryCache) get(i uint64) *raftpb.Entry {
 	if i < c.lo || i-c.lo >= uint64(len(c.entries)) {
 		return nil
 	}

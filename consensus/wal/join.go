@@ -17,7 +17,7 @@ import (
 // Index and term identify an entry, and all entries before it, in every log of a cluster.
 // So an entry follows another if one log shows them in a row, or if they have consecutive
 // indexes and the same term.
-func Join(checkpoint Position, logs ...*Remains) ([]*raftpb.Entry, error) {
+func Join(checkpoint Position, logs ...*SalvagedLog) ([]*raftpb.Entry, error) {
 	copies := map[Position]entryCopy{}
 	for _, r := range logs {
 		for p, c := range r.copies {

@@ -13,8 +13,8 @@ import (
 	"github.com/doozer-store/doozer/consensus/wal/faultfs"
 )
 
-// trio is three logs that follow Raft's rules for elections and replication.
-type trio struct {
+// threeLogs is three logs that follow Raft's rules for elections and replication.
+type threeLogs struct {
 	fs        [3]*faultfs.MemFS
 	logs      [3]*wal.Log
 	models    [3]model
@@ -23,9 +23,9 @@ type trio struct {
 }
 
 // newTrio runs some terms. Each leader reaches some of the others, so the logs conflict.
-func newTrio(t *testing.T, rng *rand.Rand) *trio {
+func newTrio(t *testing.T, rng *rand.Rand) *threeLogs {
 	first := span(1, 1, 1, 0)
-	c := &trio{leaders: map[uint64][]*raftpb.Entry{1: first}}
+	c := &threeLogs{leaders: map[uint64][]*raftpb.Entry{1: first}}
 	for i := range c.logs {
 		c.fs[i] = faultfs.New()
 		c.logs[i] = open(t, small(c.fs[i]))
@@ -57,13 +57,13 @@ func newTrio(t *testing.T, rng *rand.Rand) *trio {
 	return c
 }
 
-func (c *trio) end(i int) wal.Position {
+func (c *threeLogs) end(i int) wal.Position {
 	m := &c.models[i]
 	return wal.Position{Index: m.last(), Term: m.term(m.last())}
 }
 
 // store gives node i the entries of log that it lacks.
-func (c *trio) store(t *testing.T, i int, term uint64, log []*raftpb.Entry) {
+func (c *threeLogs) store(t *testing.T, i int, term uint64, log []*raftpb.Entry) {
 	m := &c.models[i]
 	for len(log) > 0 && log[0].GetIndex() <= m.last() && m.term(log[0].GetIndex()) == log[0].GetTerm() {
 		log = log[1:]
@@ -79,7 +79,7 @@ func TestJoinIsExactOrIncomplete(t *testing.T) {
 	for seed := range seeds() {
 		rng := rand.New(rand.NewPCG(seed, 4))
 		c := newTrio(t, rng)
-		var remains []*wal.Remains
+		var remains []*wal.SalvagedLog
 		for i, fs := range c.fs {
 			if rng.IntN(2) == 0 {
 				must(t, c.logs[i].Seal())
@@ -89,7 +89,7 @@ func TestJoinIsExactOrIncomplete(t *testing.T) {
 				f = harmed(rng, f)
 			}
 			o := small(f.fs())
-			o.Newest = c.logs[i].Newest()
+			o.NewestSegment = c.logs[i].NewestSegment()
 			r, err := wal.Salvage(o, 0)
 			must(t, err)
 			remains = append(remains, r)
@@ -123,7 +123,7 @@ func TestJoinIsExactOrIncomplete(t *testing.T) {
 }
 
 func TestJoinRefusesLogsOfDifferentClusters(t *testing.T) {
-	var remains []*wal.Remains
+	var remains []*wal.SalvagedLog
 	for _, size := range []int{10, 20} {
 		o := small(faultfs.New())
 		must(t, open(t, o).Append(nil, span(1, 1, 1, size), true))

@@ -30,12 +30,12 @@ type Options struct {
 	// and the number of bytes it covered. The log is locked for writing during the
 	// call.
 	OnSync func(d time.Duration, bytes int)
-	// Newest is the sequence number of a segment that the log is known to have had.
+	// NewestSegment is the sequence number of a segment that the log is known to have had.
 	// If the log ends before it, that is damage. Zero means that none is known.
-	Newest uint64
+	NewestSegment uint64
 	// OnSegment, if set, is called with the sequence number of a new segment, when
 	// the segment is durable and still empty. It saves the number outside the log,
-	// for Newest. An error is final. Open does not call it; see Log.Newest.
+	// for Newest. An error is final. Open does not call it; see Log.NewestSegment.
 	OnSegment func(seq uint64) error
 	// Checkpoint, if set, lets Open repair damage in entries that a checkpoint
 	// covers. Open calls it only if it finds damage. It returns the last entry of the
@@ -70,23 +70,23 @@ type Log struct {
 
 	rmu sync.Mutex // held while segments are removed, and by Close
 
-	wmu       sync.Mutex    // held by a writer during write and fdatasync; protects the fields below
-	buf       []byte        // encoding buffer
-	zeros     []byte        // buffer of zeroAhead
-	written   uint64        // sequence number of the last batch
-	durable   uint64        // sequence number of the last synced batch
-	unsynced  int           // bytes of batches above durable
-	metaDirty bool          // HardState or base changed only in memory; the next batch stores them
-	sealed    bool          // the last batch has no entries, and confirms all others as durable
-	next      chan prepared // delivers the segment being prepared; nil if not in progress
+	wmu       sync.Mutex        // held by a writer during write and fdatasync; protects the fields below
+	buf       []byte            // encoding buffer
+	zeros     []byte            // buffer of zeroAhead
+	written   uint64            // sequence number of the last batch
+	durable   uint64            // sequence number of the last synced batch
+	unsynced  int               // bytes of batches above durable
+	metaDirty bool              // HardState or base changed only in memory; the next batch stores them
+	sealed    bool              // the last batch has no entries, and confirms all others as durable
+	next      chan preparedFile // delivers the segment being prepared; nil if not in progress
 
 	size     atomic.Int64  // bytes of headers and batches, for Size
-	torn     *Torn         // set by Open, never changed
+	torn     *TornTail     // set by Open, never changed
 	repaired *CorruptError // set by Open, never changed
 
 	mu       sync.RWMutex // protects the fields below; writers also hold wmu or rmu
-	index    index
-	cache    cache
+	index    entryIndex
+	cache    entryCache
 	segments []*segment // by seq, consecutive; the last is active
 	active   *segment   // writers also hold wmu, so wmu is enough to read it
 	err      error      // first failure, or ErrClosed; every later change returns it
@@ -100,21 +100,21 @@ func (l *Log) HardState() *raftpb.HardState {
 	return l.index.hs.proto()
 }
 
-// Torn describes the remains of an interrupted write that Open cleared.
-type Torn struct {
+// TornTail describes the remains of an interrupted write that Open cleared.
+type TornTail struct {
 	Segment       string // file name, without its directory
 	Offset, Bytes int64  // from the end of the last complete batch to the end of the last nonzero sector
 }
 
-// Torn returns what Open cleared, or nil if there was nothing to clear. An
+// TornTail returns what Open cleared, or nil if there was nothing to clear. An
 // interrupted write of which no byte reached the disk leaves no trace.
-func (l *Log) Torn() *Torn { return l.torn }
+func (l *Log) TornTail() *TornTail { return l.torn }
 
 // Repaired returns the first damage that Open found and repaired, or nil.
 func (l *Log) Repaired() *CorruptError { return l.repaired }
 
-// Newest returns the sequence number of the newest segment.
-func (l *Log) Newest() uint64 {
+// NewestSegment returns the sequence number of the newest segment.
+func (l *Log) NewestSegment() uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.active.seq
@@ -203,8 +203,8 @@ var (
 	// ErrCommitted means that an entry would replace a committed one of another
 	// term.
 	ErrCommitted = errors.New("wal: cannot replace a committed entry")
-	// ErrBeyond means that a commit or compaction index is not in the log.
-	ErrBeyond = errors.New("wal: index is beyond the last entry")
+	// ErrNotInLog means that a commit or compaction index is not in the log.
+	ErrNotInLog = errors.New("wal: index is beyond the last entry")
 	// ErrTooLarge means that the entries exceed MaxBatch.
 	ErrTooLarge = errors.New("wal: batch is too large")
 )

@@ -90,12 +90,12 @@ func TestAppendRefusesWhatWouldBreakTheLog(t *testing.T) {
 			return l.Append(nil, append(span(9, 1, 2, 0), span(11, 1, 2, 0)...), true)
 		}, wal.ErrGap},
 		{"committed entry of another term", func() error { return l.Append(nil, span(4, 2, 3, 0), true) }, wal.ErrCommitted},
-		{"commit beyond the log", func() error { return l.Append(hard(2, 1, 9), nil, true) }, wal.ErrBeyond},
-		{"commit beyond a truncated log", func() error { return l.Append(hard(3, 1, 8), span(6, 1, 3, 0), true) }, wal.ErrBeyond},
+		{"commit beyond the log", func() error { return l.Append(hard(2, 1, 9), nil, true) }, wal.ErrNotInLog},
+		{"commit beyond a truncated log", func() error { return l.Append(hard(3, 1, 8), span(6, 1, 3, 0), true) }, wal.ErrNotInLog},
 		{"too large", func() error { return l.Append(nil, tooLarge, true) }, wal.ErrTooLarge},
-		{"compact beyond the log", func() error { return l.Compact(9, 2) }, wal.ErrBeyond},
-		{"compact with another term", func() error { return l.Compact(5, 1) }, wal.ErrBeyond},
-		{"reset below its commit", func() error { return l.Reset(20, 2, hard(2, 1, 21)) }, wal.ErrBeyond},
+		{"compact beyond the log", func() error { return l.Compact(9, 2) }, wal.ErrNotInLog},
+		{"compact with another term", func() error { return l.Compact(5, 1) }, wal.ErrNotInLog},
+		{"reset below its commit", func() error { return l.Reset(20, 2, hard(2, 1, 21)) }, wal.ErrNotInLog},
 		{"compact again", func() error { return l.Compact(2, 2) }, nil},
 		{"compacted and committed entries again", func() error { return l.Append(nil, span(1, 4, 2, 0), true) }, nil},
 	} {
@@ -214,11 +214,11 @@ func TestOpenFinishesAReset(t *testing.T) {
 	must(t, appendUntil(l, m, 20, 900))
 	fs.SetFault(func(op faultfs.Op) error {
 		if op.Kind == faultfs.OpRemove {
-			return faultfs.ErrPower
+			return faultfs.ErrPowerCut
 		}
 		return nil
 	})
-	if err := l.Reset(5, 1, hard(3, 1, 5)); !errors.Is(err, faultfs.ErrPower) {
+	if err := l.Reset(5, 1, hard(3, 1, 5)); !errors.Is(err, faultfs.ErrPowerCut) {
 		t.Fatalf("got %v", err)
 	}
 	m.reset(5, 1, hard(3, 1, 5))

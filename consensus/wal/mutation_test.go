@@ -138,7 +138,7 @@ func (im *image) with(file string, b []byte) *faultfs.MemFS {
 }
 
 // mutations counts mutations by outcome.
-type mutations struct{ total, refused, cut, wiped, identical, panics, lost int }
+type mutations struct{ total, refused, cut, wiped, identical, panics, missing int }
 
 func (c *mutations) add(d mutations) {
 	c.total += d.total
@@ -147,12 +147,12 @@ func (c *mutations) add(d mutations) {
 	c.wiped += d.wiped
 	c.identical += d.identical
 	c.panics += d.panics
-	c.lost += d.lost
+	c.missing += d.missing
 }
 
 func (c mutations) String() string {
 	return fmt.Sprintf("%d mutations: %d refused, %d cut as torn tail, %d wiped to the end, %d identical; %d panics, %d losses",
-		c.total, c.refused, c.cut, c.wiped, c.identical, c.panics, c.lost)
+		c.total, c.refused, c.cut, c.wiped, c.identical, c.panics, c.missing)
 }
 
 // try opens the image with one file changed to b and checks the outcome.
@@ -165,7 +165,7 @@ func (im *image) try(t *testing.T, c *mutations, what, file string, b []byte) {
 		}
 	}()
 	fail := func(format string, a ...any) {
-		c.lost++
+		c.missing++
 		t.Errorf("%s, %s of %s: %s", im.name, what, filepath.Base(file), fmt.Sprintf(format, a...))
 	}
 	o := im.o
@@ -198,7 +198,7 @@ func (im *image) try(t *testing.T, c *mutations, what, file string, b []byte) {
 		fail("cut off after state %d of %d, but no sector is missing", k, len(im.states))
 	default:
 		c.cut++
-		torn := l.Torn()
+		torn := l.TornTail()
 		if torn == nil && !zero(b[im.firstChange(file, b):]) || torn != nil &&
 			(torn.Segment != filepath.Base(file) || torn.Offset < im.tail[0] || torn.Offset+torn.Bytes > int64(len(b))) {
 			fail("cut off, but Torn returns %+v", torn)

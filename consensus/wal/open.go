@@ -37,7 +37,7 @@ var ErrEndInDoubt = errors.New("the end of the log may be lost")
 
 // openIntact opens a log that has no damage.
 func openIntact(o Options) (*Log, error) {
-	l := &Log{o: o, index: index{lo: 1}, cache: cache{limit: o.CacheBytes}}
+	l := &Log{o: o, index: entryIndex{lo: 1}, cache: entryCache{limit: o.CacheBytes}}
 	l.o.OnSegment = nil // not during Open
 	if err := l.open(); err != nil {
 		return nil, errors.Join(err, l.closeFiles())
@@ -52,7 +52,7 @@ func (l *Log) open() error {
 	if err := l.o.FS.MkdirAll(l.o.Dir); err != nil {
 		return fmt.Errorf("wal: create directory: %w", err)
 	}
-	names, leftovers, err := list(&l.o)
+	names, leftovers, err := listSegments(&l.o)
 	if err != nil {
 		return err
 	}
@@ -61,13 +61,13 @@ func (l *Log) open() error {
 			return fmt.Errorf("wal: remove %s: %w", name, err)
 		}
 	}
-	if err := checkNewest(names, l.o.Newest); err != nil {
+	if err := checkNewest(names, l.o.NewestSegment); err != nil {
 		return err
 	}
 	if len(names) == 0 {
 		return l.rotate(1, 0)
 	}
-	r := replay{l: l}
+	r := replayer{l: l}
 	for i, name := range names {
 		if err := r.segment(name, i == len(names)-1); err != nil {
 			return err
@@ -93,9 +93,9 @@ func (l *Log) open() error {
 	return nil
 }
 
-// list returns the names of the segments in order, and the files that an interrupted
+// listSegments returns the names of the segments in order, and the files that an interrupted
 // prepare left.
-func list(o *Options) (names, leftovers []string, err error) {
+func listSegments(o *Options) (names, leftovers []string, err error) {
 	all, err := o.FS.ReadDir(o.Dir)
 	if err != nil {
 		return nil, nil, fmt.Errorf("wal: list: %w", err)

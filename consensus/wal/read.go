@@ -47,7 +47,7 @@ func (l *Log) Term(i uint64) (uint64, error) {
 // raft.ErrCompacted, raft.ErrUnavailable, and *CorruptError if the disk returns
 // wrong data.
 func (l *Log) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
-	uncached, entries, err := l.plan(lo, hi, maxSize)
+	uncached, entries, err := l.locateEntries(lo, hi, maxSize)
 	if err != nil || len(uncached) == 0 {
 		return entries, err
 	}
@@ -62,15 +62,15 @@ func (l *Log) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 	return entries, nil
 }
 
-// located is a ref with its segment.
-type located struct {
-	ref
+// entryLocation is a ref with its segment.
+type entryLocation struct {
+	entryRef
 	seg *segment
 }
 
-// plan selects the entries to return. The last ones come from the cache and are
+// locateEntries selects the entries to return. The last ones come from the cache and are
 // already set. The first ones must be read from disk; uncached has their locations.
-func (l *Log) plan(lo, hi, maxSize uint64) (uncached []located, entries []*raftpb.Entry, err error) {
+func (l *Log) locateEntries(lo, hi, maxSize uint64) (uncached []entryLocation, entries []*raftpb.Entry, err error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	x := &l.index
@@ -97,14 +97,14 @@ func (l *Log) plan(lo, hi, maxSize uint64) (uncached []located, entries []*raftp
 		entries[i] = l.cache.get(lo + uint64(i))
 		if entries[i] == nil {
 			r := x.refs[lo+uint64(i)-x.lo]
-			uncached = append(uncached, located{r, l.segments[r.segment-uint32(l.segments[0].seq)]})
+			uncached = append(uncached, entryLocation{r, l.segments[r.segment-uint32(l.segments[0].seq)]})
 		}
 	}
 	return uncached, entries, nil
 }
 
 // adjacent returns how many of the first refs fit into one read.
-func adjacent(refs []located) int {
+func adjacent(refs []entryLocation) int {
 	first := refs[0]
 	n := 1
 	for n < len(refs) && refs[n].seg == first.seg && refs[n].off > first.off &&
@@ -116,7 +116,7 @@ func adjacent(refs []located) int {
 
 // readRun reads adjacent entries with one read. All are in one segment, and the
 // first has index lo. It needs no lock, because written data is never overwritten.
-func readRun(refs []located, out []*raftpb.Entry, lo uint64) error {
+func readRun(refs []entryLocation, out []*raftpb.Entry, lo uint64) error {
 	s := refs[0].seg
 	first := refs[0]
 	last := refs[len(refs)-1]

@@ -133,7 +133,7 @@ func TestCacheKeepsTheNewestWithinItsBytes(t *testing.T) {
 	e := func(i uint64, n int) *raftpb.Entry {
 		return &raftpb.Entry{Term: new(uint64(1)), Index: new(i), Data: make([]byte, n)}
 	}
-	c := cache{limit: 4 * (100 + cacheOverhead)}
+	c := entryCache{limit: 4 * (100 + cacheOverhead)}
 	holds := func(what string, lo, hi uint64) {
 		t.Helper()
 		var sum int64

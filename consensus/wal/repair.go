@@ -28,7 +28,7 @@ func repair(o Options) error {
 	if b.hs.term < checkpoint.Term { // a snapshot was installed, but the log not yet reset
 		b.hs = hardState{term: checkpoint.Term, set: true}
 	}
-	names, _, err := list(&o)
+	names, _, err := listSegments(&o)
 	if err != nil {
 		return err
 	}

@@ -42,16 +42,16 @@ func (f files) fs() *faultfs.MemFS {
 	return fs
 }
 
-// A harm damages the batch at x of a segment, or the whole segment. It returns the new
+// A damageKind damages the batch at x of a segment, or the whole segment. It returns the new
 // content, or nil to delete the file.
-type harm struct {
+type damageKind struct {
 	name string
 	file bool // it affects the segment beyond the batch
 	do   func(b []byte, x [2]int64) []byte
 }
 
-func harms() []harm {
-	return []harm{
+func harms() []damageKind {
+	return []damageKind{
 		{"bit in the batch header", false, func(b []byte, x [2]int64) []byte { b[x[0]+9] ^= 2; return b }},
 		{"bit in the first record", false, func(b []byte, x [2]int64) []byte { b[x[0]+wal.BatchHeaderLen+3] ^= 1; return b }},
 		{"bit at the end", false, func(b []byte, x [2]int64) []byte { b[x[1]-1] ^= 1; return b }},
@@ -65,7 +65,7 @@ func harms() []harm {
 }
 
 // with returns a copy of f in which h has damaged the batch at x of a segment.
-func (f files) with(h harm, name string, x [2]int64) files {
+func (f files) with(h damageKind, name string, x [2]int64) files {
 	out := maps.Clone(f)
 	out[name] = h.do(bytes.Clone(f[name]), x)
 	if out[name] == nil {
@@ -136,7 +136,7 @@ func TestDamageThatACheckpointCovers(t *testing.T) {
 					}
 					for index := uint64(1); index <= 9; index++ {
 						o := covered(damaged.fs(), m, index)
-						o.Newest = 3
+						o.NewestSegment = 3
 						if index < lost || h.file && s == 2 || h.name == "deleted" && s == 0 {
 							refused(t, o, damaged)
 							continue
@@ -339,7 +339,7 @@ func TestRecordOfTheNewestSegment(t *testing.T) {
 		fs.SetFault(faultfs.CutAfter(n))
 		done = l.Append(nil, span(1, 1, 1, 3000), true) == nil && l.Append(nil, span(2, 1, 1, 3000), true) == nil
 		o = small(fs.CrashClone(rng))
-		o.Newest = recorded
+		o.NewestSegment = recorded
 		if last, _ := open(t, o).LastIndex(); last == 2 && recorded != 2 {
 			t.Fatalf("segment 2 has a batch, but %d is recorded", recorded)
 		}
@@ -366,7 +366,7 @@ func TestRandomDamageIsRepairedOrRefused(t *testing.T) {
 		index := max(1, m.base+rng.Uint64N(m.hs.GetCommit()-m.base+1))
 		damaged := harmed(rng, filesOf(t, fs))
 		o := covered(damaged.fs(), m, index)
-		o.Newest = l.Newest()
+		o.NewestSegment = l.NewestSegment()
 		l, err := wal.Open(o)
 		if err != nil {
 			refused(t, o, damaged)
@@ -407,7 +407,7 @@ func harmed(rng *rand.Rand, f files) files {
 		case spareLast:
 			batches = batches[:len(batches)-1]
 		default:
-			choice = slices.DeleteFunc(choice, func(h harm) bool { return strings.HasSuffix(h.name, "zeroed") })
+			choice = slices.DeleteFunc(choice, func(h damageKind) bool { return strings.HasSuffix(h.name, "zeroed") })
 		}
 		if len(batches) > 0 && len(out[name]) == len(f[name]) {
 			out = out.with(choice[rng.IntN(len(choice))], name, batches[rng.IntN(len(batches))])

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 )
 
-// replay reads the segments in order, for a Log that is being opened.
-type replay struct {
+// replayer reads the segments in order, for a Log that is being opened.
+type replayer struct {
 	l *Log
 	// recent contains the offsets of the newest batches in the active segment:
 	// those that no later batch confirms as durable.
@@ -17,20 +17,20 @@ type replay struct {
 	dirtyEnd int64
 }
 
-// verdict describes the data at the position of the next batch.
-type verdict string
+// batchStatus describes the data at the position of the next batch.
+type batchStatus string
 
 const (
-	valid      verdict = ""
-	blank      verdict = "no batch header, the sector is zero"
-	badHeader  verdict = "batch header fails its checksum"
-	badSeq     verdict = "batch is out of sequence"
-	badLength  verdict = "batch is longer than its segment"
-	badPayload verdict = "batch fails its checksum"
+	valid      batchStatus = ""
+	blank      batchStatus = "no batch header, the sector is zero"
+	badHeader  batchStatus = "batch header fails its checksum"
+	badSeq     batchStatus = "batch is out of sequence"
+	badLength  batchStatus = "batch is longer than its segment"
+	badPayload batchStatus = "batch fails its checksum"
 )
 
 // segment opens and replays one file. last means that the log has no later segment.
-func (r *replay) segment(name string, last bool) error {
+func (r *replayer) segment(name string, last bool) error {
 	l := r.l
 	s, w, err := r.header(name)
 	if err != nil {
@@ -43,7 +43,7 @@ func (r *replay) segment(name string, last bool) error {
 			return err
 		}
 		if v != valid {
-			r.dirtyEnd, err = tail(w, flaw{l.written + 1, v, h, payload}, last)
+			r.dirtyEnd, err = classifyTail(w, badBatch{l.written + 1, v, h, payload}, last)
 			return err
 		}
 		if err := r.apply(s, payload); err != nil {
@@ -60,7 +60,7 @@ func (r *replay) segment(name string, last bool) error {
 }
 
 // header opens a segment, checks that it is the next one, and adds it to the log.
-func (r *replay) header(name string) (*segment, *window, error) {
+func (r *replayer) header(name string) (*segment, *segmentReader, error) {
 	l := r.l
 	f, err := l.o.FS.Open(filepath.Join(l.o.Dir, name))
 	if err != nil {
@@ -82,7 +82,7 @@ func (r *replay) header(name string) (*segment, *window, error) {
 
 // readHeader reads the header of s, checks that it belongs to this file and this log,
 // and copies its fields to s.
-func readHeader(o *Options, s *segment) (w *window, h segmentHeader, err error) {
+func readHeader(o *Options, s *segment) (w *segmentReader, h segmentHeader, err error) {
 	corrupt := func(format string, a ...any) error {
 		return &CorruptError{s.name, 0, fmt.Sprintf(format, a...)}
 	}
@@ -93,7 +93,7 @@ func readHeader(o *Options, s *segment) (w *window, h segmentHeader, err error) 
 	if size < sectorSize {
 		return nil, h, &CorruptError{s.name, size, "file ends inside the segment header"}
 	}
-	w = &window{s: s, size: size}
+	w = &segmentReader{s: s, size: size}
 	sector, err := w.load(0, sectorSize)
 	if err != nil {
 		return nil, h, err
@@ -120,7 +120,7 @@ func readHeader(o *Options, s *segment) (w *window, h segmentHeader, err error) 
 }
 
 // checkSequence verifies that no segment or batch is missing before s.
-func (r *replay) checkSequence(previous, s *segment, h segmentHeader) error {
+func (r *replayer) checkSequence(previous, s *segment, h segmentHeader) error {
 	l := r.l
 	if previous == nil {
 		if h.batch == 0 {
@@ -142,7 +142,7 @@ func (r *replay) checkSequence(previous, s *segment, h segmentHeader) error {
 // readBatch reads the batch at s.end, which must have sequence number seq. payload
 // is valid until the next read. If the verdict is badPayload, payload is the whole
 // batch.
-func readBatch(w *window, s *segment, seq uint64) (h batchHeader, payload []byte, v verdict, err error) {
+func readBatch(w *segmentReader, s *segment, seq uint64) (h batchHeader, payload []byte, v batchStatus, err error) {
 	sector, err := w.load(s.end, sectorSize)
 	if err != nil {
 		return h, nil, "", err
@@ -171,7 +171,7 @@ func readBatch(w *window, s *segment, seq uint64) (h batchHeader, payload []byte
 
 // apply replays the records of a batch. It has the same effect on the index as
 // publish.
-func (r *replay) apply(s *segment, payload []byte) error {
+func (r *replayer) apply(s *segment, payload []byte) error {
 	x := &r.l.index
 	return eachRecord(payload, func(kind byte, body []byte, off int) error {
 		var a, b, c uint64
@@ -187,7 +187,7 @@ func (r *replay) apply(s *segment, payload []byte) error {
 				return fmt.Errorf("entry: %w", err)
 			}
 			s.maxIndex = max(s.maxIndex, e.index)
-			return x.put(e.index, ref{
+			return x.put(e.index, entryRef{
 				term: e.term, segment: uint32(s.seq), size: uint32(len(body)), proto: uint32(e.protoSize()),
 				off: uint32(s.end) + batchHeaderLen + uint32(off),
 			})
@@ -223,20 +223,20 @@ func (r *replay) apply(s *segment, payload []byte) error {
 	})
 }
 
-// flaw describes a position where no valid batch starts.
-type flaw struct {
-	want    uint64 // sequence number of the batch that belongs there
-	verdict verdict
-	header  batchHeader // valid unless the verdict is blank or badHeader
-	batch   []byte      // the whole batch if the verdict is badPayload
+// badBatch describes a position where no valid batch starts.
+type badBatch struct {
+	want   uint64 // sequence number of the batch that belongs there
+	status batchStatus
+	header batchHeader // valid unless the verdict is blank or badHeader
+	batch  []byte      // the whole batch if the verdict is badPayload
 }
 
-// tail classifies the data from the flaw at w.s.end on. It returns 0 for the end of the
+// classifyTail classifies the data from the flaw at w.s.end on. It returns 0 for the end of the
 // log, the end of the torn tail of a write that was never synced, or a *CorruptError.
 // doc.go explains the rules. last means that the log has no later segment.
-func tail(w *window, f flaw, last bool) (dirtyEnd int64, err error) {
+func classifyTail(w *segmentReader, f badBatch, last bool) (dirtyEnd int64, err error) {
 	s := w.s
-	v := f.verdict
+	v := f.status
 	corrupt := func(format string, a ...any) error {
 		return &CorruptError{s.name, s.end, string(v) + fmt.Sprintf(format, a...)}
 	}
@@ -288,9 +288,9 @@ func tail(w *window, f flaw, last bool) (dirtyEnd int64, err error) {
 // syncs them, because they may never have been synced. Rewriting is necessary after
 // a failed sync: the kernel may have pages that look clean but never reached the
 // disk.
-func (r *replay) repairTail() error {
+func (r *replayer) repairTail() error {
 	s := r.l.active
-	w := &window{s: s, size: s.size}
+	w := &segmentReader{s: s, size: s.size}
 	fail := func(err error) error { return fmt.Errorf("wal: repair the tail of %s: %w", s.name, err) }
 	if len(r.recent) == 0 && r.dirtyEnd == 0 {
 		return nil
@@ -309,7 +309,7 @@ func (r *replay) repairTail() error {
 		}
 	}
 	if r.dirtyEnd > s.end {
-		r.l.torn = &Torn{s.name, s.end, r.dirtyEnd - s.end}
+		r.l.torn = &TornTail{s.name, s.end, r.dirtyEnd - s.end}
 	}
 	zeros := make([]byte, min(readSpan, max(0, r.dirtyEnd-s.end)))
 	for off := s.end; off < r.dirtyEnd; off += int64(len(zeros)) {
@@ -323,8 +323,8 @@ func (r *replay) repairTail() error {
 	return nil
 }
 
-// window reads a segment forward in large chunks.
-type window struct {
+// segmentReader reads a segment forward in large chunks.
+type segmentReader struct {
 	s    *segment
 	size int64
 	off  int64
@@ -333,18 +333,18 @@ type window struct {
 
 // load returns n bytes at off, which must be inside the file. They are valid until
 // the next load.
-func (w *window) load(off, n int64) ([]byte, error) {
-	if off < w.off || off+n > w.off+int64(len(w.buf)) {
-		want := min(max(n, readSpan), w.size-off)
-		if int64(cap(w.buf)) < want {
-			w.buf = make([]byte, want)
+func (r *segmentReader) load(off, n int64) ([]byte, error) {
+	if off < r.off || off+n > r.off+int64(len(r.buf)) {
+		want := min(max(n, readSpan), r.size-off)
+		if int64(cap(r.buf)) < want {
+			r.buf = make([]byte, want)
 		}
-		w.buf = w.buf[:want]
-		if _, err := w.s.file.ReadAt(w.buf, off); err != nil {
-			w.buf = w.buf[:0]
-			return nil, &readFailure{w.s.name, off, err}
+		r.buf = r.buf[:want]
+		if _, err := r.s.file.ReadAt(r.buf, off); err != nil {
+			r.buf = r.buf[:0]
+			return nil, &readFailure{r.s.name, off, err}
 		}
-		w.off = off
+		r.off = off
 	}
-	return w.buf[off-w.off:][:n], nil
+	return r.buf[off-r.off:][:n], nil
 }

@@ -51,7 +51,7 @@ func (l *Log) scrubSegment(s *segment, pace func(bytes int) error) error {
 	if f, ok := f.(osFile); ok {
 		wholefile.DropCache(f.File, 0, limit)
 	}
-	w := &window{s: &segment{name: s.name, file: f}, size: limit}
+	w := &segmentReader{s: &segment{name: s.name, file: f}, size: limit}
 	for off := int64(0); off < limit; {
 		n, err := checkAt(w, s, off, end)
 		if err != nil {
@@ -102,7 +102,7 @@ var errStrayData = errors.New("data follows the last batch")
 
 // checkAt checks the header, batch or unused space at off, and returns its length. The
 // batches of s end at end.
-func checkAt(w *window, s *segment, off, end int64) (n int64, err error) {
+func checkAt(w *segmentReader, s *segment, off, end int64) (n int64, err error) {
 	sector, err := w.load(off, sectorSize)
 	switch {
 	case err != nil:

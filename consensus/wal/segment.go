@@ -42,8 +42,8 @@ func parseSegmentName(name string) (seq, first uint64, ok bool) {
 
 func isSegment(name string) bool { return strings.HasSuffix(name, segmentSuffix) }
 
-// prepared is a file of zeros, durable under a temporary name.
-type prepared struct {
+// preparedFile is a file of zeros, durable under a temporary name.
+type preparedFile struct {
 	name string
 	file File
 	err  error
@@ -51,11 +51,11 @@ type prepared struct {
 
 // prepare creates a file of zeros and makes it durable. After an error, it removes
 // the file.
-func prepare(fs FS, dir, name string, size int64) prepared {
+func prepare(fs FS, dir, name string, size int64) preparedFile {
 	path := filepath.Join(dir, name)
 	f, err := fs.Create(path)
 	if err != nil {
-		return prepared{err: fmt.Errorf("wal: create %s: %w", name, err)}
+		return preparedFile{err: fmt.Errorf("wal: create %s: %w", name, err)}
 	}
 	if err = f.Allocate(size); err != nil {
 		err = fmt.Errorf("wal: allocate %d bytes for %s: %w", size, name, err)
@@ -67,9 +67,9 @@ func prepare(fs FS, dir, name string, size int64) prepared {
 	if err != nil {
 		f.Close()
 		_ = fs.Remove(path) // best effort: Open removes leftovers
-		return prepared{err: err}
+		return preparedFile{err: err}
 	}
-	return prepared{name: name, file: f}
+	return preparedFile{name: name, file: f}
 }
 
 // prepareNext starts the goroutine that prepares the next segment. The goroutine
@@ -79,7 +79,7 @@ func (l *Log) prepareNext() {
 	if l.o.Foreground {
 		return
 	}
-	ch := make(chan prepared, 1)
+	ch := make(chan preparedFile, 1)
 	l.next = ch
 	go func() { ch <- prepare(l.o.FS, l.o.Dir, nextName, l.o.SegmentSize) }()
 }
@@ -87,7 +87,7 @@ func (l *Log) prepareNext() {
 // nextFile returns a prepared file of at least size bytes, and its size. If the
 // background preparation failed because the disk was full, nextFile tries again,
 // since there may be space now. The caller holds wmu.
-func (l *Log) nextFile(size int64) (prepared, int64) {
+func (l *Log) nextFile(size int64) (preparedFile, int64) {
 	if size > l.o.SegmentSize {
 		return prepare(l.o.FS, l.o.Dir, oversizeName, size), size
 	}
@@ -152,7 +152,7 @@ func (o *Options) newSalt() uint64 {
 }
 
 // install writes the start of a prepared file, and durably gives it its final name.
-func install(fs FS, dir string, p prepared, name string, start []byte) error {
+func install(fs FS, dir string, p preparedFile, name string, start []byte) error {
 	if _, err := p.file.WriteAt(start, 0); err != nil {
 		return err
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Applied checks the effect of every write. It finds writes in the log by the ids
+// ExactlyOnce checks the effect of every write. It finds writes in the log by the ids
 // of their changes.
 //   - An acknowledged write is in the log once, at its rev and with exactly its
 //     changes. Its conditions held.
@@ -14,7 +14,7 @@ import (
 //     all.
 //   - A rejected write is not in the log.
 //   - Every change below the prefixes belongs to a write in ops.
-func Applied(ops []Op, l *Ledger, prefixes ...string) error {
+func ExactlyOnce(ops []Op, l *ChangeLog, prefixes ...string) error {
 	var p Problems
 	revs := l.byID()
 	known := make(map[string]bool, len(ops))
@@ -53,7 +53,7 @@ func Applied(ops []Op, l *Ledger, prefixes ...string) error {
 
 // checkChanges checks that the changes at rev are exactly those of o, and that the
 // conditions of o held before.
-func (l *Ledger) checkChanges(o Op, rev int64) Problems {
+func (l *ChangeLog) checkChanges(o Op, rev int64) Problems {
 	var p Problems
 	want := map[string]Event{}
 	for _, part := range partsOf(o) {
@@ -66,7 +66,7 @@ func (l *Ledger) checkChanges(o Op, rev int64) Problems {
 		}
 	}
 	got := map[string]Event{}
-	for _, e := range l.Step(rev) {
+	for _, e := range l.ChangesAt(rev) {
 		got[e.Path] = e
 	}
 	if !maps.Equal(got, want) {

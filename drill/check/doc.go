@@ -4,7 +4,7 @@
 //
 // The reference for most checks is the committed log. [Merge] builds it from the
 // watches of all nodes, [Ledger] looks up files and changes in it, and
-// [Ledger.Volatile] marks the changes that a store may have forgotten.
+// [Ledger.MarkVolatile] marks the changes that a store may have forgotten.
 //
 //   - [Linearizable]: for each path there is an order of its operations that is
 //     consistent with every result. Porcupine searches for this order without using

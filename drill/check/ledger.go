@@ -7,20 +7,20 @@ import (
 	"sort"
 )
 
-// Ledger is the complete committed log of a store, indexed by rev and by path.
-type Ledger struct {
+// ChangeLog is the complete committed log of a store, indexed by rev and by path.
+type ChangeLog struct {
 	steps       [][]Event          // steps[r-1] holds the changes of rev r
 	paths       map[string][]Event // the changes of each path, in order
 	forgettable map[int64]bool     // revs whose only change a store may have forgotten
 }
 
-// NewLedger returns the ledger of a log that begins with rev 1 and includes all
+// NewChangeLog returns the ledger of a log that begins with rev 1 and includes all
 // paths.
-func NewLedger(log []Event) (*Ledger, error) {
+func NewChangeLog(log []Event) (*ChangeLog, error) {
 	if err := checkComplete(log); err != nil {
 		return nil, err
 	}
-	l := &Ledger{paths: map[string][]Event{}}
+	l := &ChangeLog{paths: map[string][]Event{}}
 	for len(log) > 0 {
 		n := 1
 		for n < len(log) && log[n].Rev == log[0].Rev {
@@ -33,7 +33,7 @@ func NewLedger(log []Event) (*Ledger, error) {
 }
 
 // add appends the changes of the next rev.
-func (l *Ledger) add(step []Event) {
+func (l *ChangeLog) add(step []Event) {
 	l.steps = append(l.steps, step)
 	for _, e := range step {
 		l.paths[e.Path] = append(l.paths[e.Path], e)
@@ -41,13 +41,13 @@ func (l *Ledger) add(step []Event) {
 }
 
 // Rev returns the last rev.
-func (l *Ledger) Rev() int64 { return int64(len(l.steps)) }
+func (l *ChangeLog) Rev() int64 { return int64(len(l.steps)) }
 
 // Log returns all changes in order.
-func (l *Ledger) Log() []Event { return slices.Concat(l.steps...) }
+func (l *ChangeLog) Log() []Event { return slices.Concat(l.steps...) }
 
-// Step returns the changes of one rev, or nil if the log does not have the rev.
-func (l *Ledger) Step(rev int64) []Event {
+// ChangesAt returns the changes of one rev, or nil if the log does not have the rev.
+func (l *ChangeLog) ChangesAt(rev int64) []Event {
 	if rev < 1 || rev > l.Rev() {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (l *Ledger) Step(rev int64) []Event {
 // At returns the file at path as of rev, and the rev of the next change of the
 // path, or 0 if there is no later change. If the file did not exist at rev, ok is
 // false.
-func (l *Ledger) At(path string, rev int64) (e Event, next int64, ok bool) {
+func (l *ChangeLog) At(path string, rev int64) (e Event, next int64, ok bool) {
 	all := l.paths[path]
 	i := sort.Search(len(all), func(i int) bool { return all[i].Rev > rev })
 	if i < len(all) {
@@ -70,7 +70,7 @@ func (l *Ledger) At(path string, rev int64) (e Event, next int64, ok bool) {
 }
 
 // Files returns the files that match glob at rev, sorted by path.
-func (l *Ledger) Files(glob string, rev int64) []Event {
+func (l *ChangeLog) Files(glob string, rev int64) []Event {
 	m := newMatcher(glob)
 	var out []Event
 	for path := range l.paths {
@@ -82,9 +82,9 @@ func (l *Ledger) Files(glob string, rev int64) []Event {
 	return out
 }
 
-// Stretch holds the events of one watch of all paths. It has all changes of each
+// WatchSegment holds the events of one watch of all paths. It has all changes of each
 // rev that it contains, and may skip only revs of volatile files.
-type Stretch struct {
+type WatchSegment struct {
 	From   string // node that the watch was connected to
 	Events []Event
 }
@@ -113,7 +113,7 @@ type skip struct {
 // revs that no watch received. unsure is the number of writes to such files whose
 // outcome is unknown. holes are the revs that are still missing. They are not the
 // fault of the store, but the log can't be used for checks without them.
-func Merge(stretches []Stretch, volatile string, written []Event, unsure int) (log *Ledger, holes []int64, err error) {
+func Merge(stretches []WatchSegment, volatile string, written []Event, unsure int) (log *ChangeLog, holes []int64, err error) {
 	m := merger{steps: map[int64][]Event{}, source: map[int64]string{}}
 	for _, s := range stretches {
 		m.add(s)
@@ -124,14 +124,14 @@ func Merge(stretches []Stretch, volatile string, written []Event, unsure int) (l
 			m.steps[e.Rev] = []Event{e}
 		}
 	}
-	log = &Ledger{paths: map[string][]Event{}}
+	log = &ChangeLog{paths: map[string][]Event{}}
 	for rev := int64(1); rev <= m.last; rev++ {
 		if m.steps[rev] == nil {
 			holes = append(holes, rev)
 		}
 		log.add(m.steps[rev])
 	}
-	log.Volatile(volatile)
+	log.MarkVolatile(volatile)
 	for _, k := range m.skips {
 		for rev := k.after + 1; rev < k.next; rev++ {
 			if m.steps[rev] == nil && len(holes) <= unsure || log.forgettable[rev] {
@@ -145,7 +145,7 @@ func Merge(stretches []Stretch, volatile string, written []Event, unsure int) (l
 }
 
 // add adds one stretch.
-func (m *merger) add(s Stretch) {
+func (m *merger) add(s WatchSegment) {
 	for i := 0; i < len(s.Events); {
 		rev := s.Events[i].Rev
 		j := i
@@ -178,7 +178,7 @@ func (m *merger) add(s Stretch) {
 
 // SameFiles compares files that were read at rev with the ledger. Their order
 // doesn't matter.
-func (l *Ledger) SameFiles(what, glob string, rev int64, files []Event) error {
+func (l *ChangeLog) SameFiles(what, glob string, rev int64, files []Event) error {
 	got, want := map[string]Event{}, map[string]Event{}
 	var p Problems
 	for _, f := range files {
@@ -193,16 +193,16 @@ func (l *Ledger) SameFiles(what, glob string, rev int64, files []Event) error {
 	return append(p, sameTree(fmt.Sprintf("%s at rev %d", what, rev), l.acceptOlder(got, want), want)...).err()
 }
 
-// SameWindow compares the history that a store still has, up to rev, with the
+// SameHistory compares the history that a store still has, up to rev, with the
 // ledger.
-func (l *Ledger) SameWindow(what string, window []Event, rev int64) error {
+func (l *ChangeLog) SameHistory(what string, window []Event, rev int64) error {
 	var p Problems
 	if len(window) == 0 {
 		return nil
 	}
 	var want []Event
 	for r := window[0].Rev; r <= rev; r++ {
-		want = append(want, l.Step(r)...)
+		want = append(want, l.ChangesAt(r)...)
 	}
 	has := map[int64]bool{}
 	for _, e := range window {

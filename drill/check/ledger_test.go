@@ -17,9 +17,9 @@ var sampleLog = []Event{
 	withID("5", set("/h/b", "b5", 5)),
 }
 
-func ledger(t *testing.T, log []Event) *Ledger {
+func ledger(t *testing.T, log []Event) *ChangeLog {
 	t.Helper()
-	l, err := NewLedger(log)
+	l, err := NewChangeLog(log)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,18 +30,18 @@ func TestMerge(t *testing.T) {
 	other := append([]Event{}, sampleLog...)
 	other[4] = withID("9", set("/h/b", "b9", 4))
 	for name, c := range map[string]struct {
-		stretches []Stretch
+		stretches []WatchSegment
 		holes     int
 		want      string
 	}{
-		"one":                       {[]Stretch{{"x", sampleLog}}, 0, ""},
-		"two that overlap":          {[]Stretch{{"x", sampleLog[:4]}, {"y", sampleLog[1:]}}, 0, ""},
-		"rev 2 was not seen":        {[]Stretch{{"x", sampleLog[:1]}, {"y", sampleLog[2:]}}, 1, ""},
-		"canary: a rev left out":    {[]Stretch{{"x", append(sampleLog[:1:1], sampleLog[2:]...)}, {"y", sampleLog}}, 0, "rev 3 right after 1"},
-		"canary: two histories":     {[]Stretch{{"x", sampleLog}, {"y", other}}, 0, "two histories: rev 4"},
-		"canary: half of a rev":     {[]Stretch{{"x", sampleLog}, {"y", append(sampleLog[:3:3], sampleLog[4:]...)}}, 0, "two histories: rev 3"},
-		"canary: a rev goes back":   {[]Stretch{{"x", append(sampleLog[:5:5], sampleLog[1])}}, 0, "rev 2 right after 4"},
-		"canary: a rev given twice": {[]Stretch{{"x", append(sampleLog[:5:5], sampleLog[4])}}, 0, "two changes at rev 4 of /h/b"},
+		"one":                       {[]WatchSegment{{"x", sampleLog}}, 0, ""},
+		"two that overlap":          {[]WatchSegment{{"x", sampleLog[:4]}, {"y", sampleLog[1:]}}, 0, ""},
+		"rev 2 was not seen":        {[]WatchSegment{{"x", sampleLog[:1]}, {"y", sampleLog[2:]}}, 1, ""},
+		"canary: a rev left out":    {[]WatchSegment{{"x", append(sampleLog[:1:1], sampleLog[2:]...)}, {"y", sampleLog}}, 0, "rev 3 right after 1"},
+		"canary: two histories":     {[]WatchSegment{{"x", sampleLog}, {"y", other}}, 0, "two histories: rev 4"},
+		"canary: half of a rev":     {[]WatchSegment{{"x", sampleLog}, {"y", append(sampleLog[:3:3], sampleLog[4:]...)}}, 0, "two histories: rev 3"},
+		"canary: a rev goes back":   {[]WatchSegment{{"x", append(sampleLog[:5:5], sampleLog[1])}}, 0, "rev 2 right after 4"},
+		"canary: a rev given twice": {[]WatchSegment{{"x", append(sampleLog[:5:5], sampleLog[4])}}, 0, "two changes at rev 4 of /h/b"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			log, holes, err := Merge(c.stretches, "/s/*", nil, 0)
@@ -73,9 +73,9 @@ func TestLedgerAt(t *testing.T) {
 	must(t, l.SameFiles("it", "/h/*", 3, []Event{sampleLog[2], sampleLog[1], sampleLog[3]}), "")
 	must(t, l.SameFiles("it", "/h/*", 3, []Event{sampleLog[2], sampleLog[3]}), "it at rev 3 lacks rev 2")
 	must(t, l.SameFiles("it", "/h/*", 3, []Event{sampleLog[2], sampleLog[1], sampleLog[3], sampleLog[3]}), "it has /h/c twice")
-	must(t, l.SameWindow("it", sampleLog[2:], 5), "")
-	must(t, l.SameWindow("it", sampleLog[2:5], 5), `it has no rev 5`)
-	must(t, l.SameWindow("it", append(sampleLog[2:5:5], withID("x", sampleLog[5])), 5), "it has rev 5")
+	must(t, l.SameHistory("it", sampleLog[2:], 5), "")
+	must(t, l.SameHistory("it", sampleLog[2:5], 5), `it has no rev 5`)
+	must(t, l.SameHistory("it", append(sampleLog[2:5:5], withID("x", sampleLog[5])), 5), "it has rev 5")
 }
 
 // during returns o with the given call and return times.
@@ -135,7 +135,7 @@ func TestSerial(t *testing.T) {
 		"canary: mismatch with a state that never existed": {[]Op{
 			txn(3, 1, 0, 1, Part{Path: "/h/c", Missing: true}, Part{Path: "/h/a", If: 1})}, "impossible"},
 	} {
-		t.Run(name, func(t *testing.T) { must(t, Serial(c.ops, l), c.want) })
+		t.Run(name, func(t *testing.T) { must(t, Serializable(c.ops, l), c.want) })
 	}
 }
 
@@ -177,7 +177,7 @@ func TestApplied(t *testing.T) {
 		"canary: create of an existing file": {with(4, func(o *Op) { o.Kind, o.If = CAS, 2 }), sampleLog, "its condition did not hold"},
 		"canary: from nowhere":               {good[:4], sampleLog, "no caller wrote rev 5"},
 	} {
-		t.Run(name, func(t *testing.T) { must(t, Applied(c.ops, ledger(t, c.log), "/h"), c.want) })
+		t.Run(name, func(t *testing.T) { must(t, ExactlyOnce(c.ops, ledger(t, c.log), "/h"), c.want) })
 	}
 }
 
@@ -224,12 +224,12 @@ func TestTwins(t *testing.T) {
 			}
 		}
 		one := Linearizable(ops, 0x7fffffffff) != nil
-		two := Serial(ops, ledger(t, log)) != nil
+		two := Serializable(ops, ledger(t, log)) != nil
 		if one && !two {
 			t.Errorf("seed %d: Linearizable rejects it, Serial does not", seed)
 		}
 		if seed%2 == 0 && two {
-			t.Errorf("seed %d: a valid history was rejected: %v", seed, Serial(ops, ledger(t, log)))
+			t.Errorf("seed %d: a valid history was rejected: %v", seed, Serializable(ops, ledger(t, log)))
 		}
 		if one {
 			refused++

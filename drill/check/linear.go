@@ -9,10 +9,10 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// file is the model's state of one path. After a write of unknown outcome no client
+// fileState is the model's state of one path. After a write of unknown outcome no client
 // knows the file's rev. Then rev is unknownRev, and the actual rev is greater than
 // lowerBound.
-type file struct {
+type fileState struct {
 	value      string
 	rev        int64 // 0: no file
 	lowerBound int64 // for a missing file: the rev of its deletion or an earlier one
@@ -22,7 +22,7 @@ type file struct {
 const unknownRev = -1
 
 // minRev returns a rev that the next write must exceed.
-func (f file) minRev() int64 {
+func (f fileState) minRev() int64 {
 	return max(f.rev, f.lowerBound)
 }
 
@@ -117,9 +117,9 @@ func Linearizable(ops []Op, limit time.Duration) error {
 
 func model() porcupine.Model {
 	return porcupine.Model{
-		Init: func() any { return file{} },
+		Init: func() any { return fileState{} },
 		Step: func(state, input, _ any) (bool, any) {
-			next, ok := step(state.(file), input.(access))
+			next, ok := step(state.(fileState), input.(access))
 			return ok, next
 		},
 		DescribeOperation: func(input, _ any) string { return fmt.Sprint(input.(access).op) },
@@ -130,15 +130,15 @@ func model() porcupine.Model {
 //
 // A write of unknown outcome either changes the file, or comes after the end of the history.
 // If it could do nothing at any place, the search would try every subset of such writes there.
-func step(f file, t access) (next file, ok bool) {
+func step(f fileState, t access) (next fileState, ok bool) {
 	o, part := t.op, t.part
 	switch {
 	case t.end, f.final:
-		return file{final: true}, true
+		return fileState{final: true}, true
 	case t.read && o.Rev == 0:
 		return f, f.rev == 0
 	case t.read:
-		return file{value: o.Value, rev: o.Rev}, f.value == o.Value && f.mayHaveRev(o.Rev)
+		return fileState{value: o.Value, rev: o.Rev}, f.value == o.Value && f.mayHaveRev(o.Rev)
 	case o.Outcome == Unknown:
 		next = f.after(part, unknownRev)
 		return next, f.mayHold(part) && next != f
@@ -159,26 +159,26 @@ func step(f file, t access) (next file, ok bool) {
 }
 
 // after returns the file after a part is applied at rev.
-func (f file) after(p Part, rev int64) file {
+func (f fileState) after(p Part, rev int64) fileState {
 	known := max(rev, f.minRev())
 	switch {
 	case p.Del:
-		return file{lowerBound: known}
+		return fileState{lowerBound: known}
 	case !p.Set:
 		return f
 	case rev == unknownRev:
-		return file{value: p.Value, rev: rev, lowerBound: known}
+		return fileState{value: p.Value, rev: rev, lowerBound: known}
 	}
-	return file{value: p.Value, rev: rev}
+	return fileState{value: p.Value, rev: rev}
 }
 
 // mayHaveRev reports whether the file's rev can be rev.
-func (f file) mayHaveRev(rev int64) bool {
+func (f fileState) mayHaveRev(rev int64) bool {
 	return f.rev == rev || f.rev == unknownRev && rev > f.lowerBound
 }
 
 // mayHold reports whether the part's condition can hold.
-func (f file) mayHold(p Part) bool {
+func (f fileState) mayHold(p Part) bool {
 	if f.rev == unknownRev {
 		return !p.Missing && (p.If == 0 || p.If > f.lowerBound)
 	}

@@ -69,7 +69,7 @@ func TestLinearizable(t *testing.T) {
 func history(seed int64, stale bool) []Op {
 	r := rand.New(rand.NewSource(seed))
 	var ops []Op
-	var now, before file
+	var now, before fileState
 	rev := int64(0)
 	for i := range 300 {
 		at := time.Duration(i) * 10
@@ -99,7 +99,7 @@ func history(seed int64, stale bool) []Op {
 			}
 			rev++
 			before = now
-			now = file{value: fmt.Sprint("v", i), rev: rev}
+			now = fileState{value: fmt.Sprint("v", i), rev: rev}
 			o.Value, o.Rev = now.value, rev
 			if r.Intn(20) == 0 {
 				o.Outcome, o.Rev = Unknown, 0

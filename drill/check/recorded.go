@@ -19,7 +19,7 @@ type Recording struct {
 // Recorded checks a recording against the ledger: the changes by the rules of
 // Watch, each snapshot against the tree at its rev, and the start of the watch
 // against the request. history is the number of revs that the store keeps.
-func Recorded(r Recording, l *Ledger, history int64) error {
+func Recorded(r Recording, l *ChangeLog, history int64) error {
 	var p Problems
 	log := l.Log()
 	items := r.Items
@@ -40,7 +40,7 @@ func Recorded(r Recording, l *Ledger, history int64) error {
 			n = len(items)
 		}
 		if n > 0 {
-			s := Stream{Glob: r.Glob, From: pos + 1, To: newestRev(items[:n]), Items: items[:n], Gone: l.forgettable}
+			s := Stream{Glob: r.Glob, From: pos + 1, To: newestRev(items[:n]), Items: items[:n], Forgettable: l.forgettable}
 			p = append(p, problems(Watch(s, log))...)
 			pos = max(pos, s.To)
 			items = items[n:]
@@ -70,7 +70,7 @@ func newestRev(items []Item) int64 {
 // checkSnapshot checks the snapshot at the start of items. A resync may replace the
 // snapshot, or the recording may end inside it. checkSnapshot returns the number of
 // items that it used, and the rev after which changes continue.
-func (l *Ledger) checkSnapshot(glob string, items []Item, pos int64) (used int, rev int64, p Problems) {
+func (l *ChangeLog) checkSnapshot(glob string, items []Item, pos int64) (used int, rev int64, p Problems) {
 	var files []Event
 	for i, it := range items {
 		switch it.Kind {
@@ -97,7 +97,7 @@ func (l *Ledger) checkSnapshot(glob string, items []Item, pos int64) (used int, 
 // Mirror checks a watch by maintaining a copy of the files from its events. At
 // every progress mark the copy must equal the tree at that rev. Mirror is for
 // watches with a snapshot, with or without resyncs.
-func Mirror(r Recording, l *Ledger) error {
+func Mirror(r Recording, l *ChangeLog) error {
 	var p Problems
 	files := map[string]Event{}
 	mark := int64(0)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Serial checks strict serializability of all operations on all paths against the
+// Serializable checks strict serializability of all operations on all paths against the
 // committed log. The revs give the order of the writes. For each read and each
 // rejected write, Serial looks for a position in this order at which the state is
 // exactly what the operation observed. Positions must agree with real time: an
@@ -17,7 +17,7 @@ import (
 //
 // A write of unknown outcome has its position in the log, if any, and may take
 // effect at any time after its call. Applied checks the effects of writes.
-func Serial(ops []Op, l *Ledger) error {
+func Serializable(ops []Op, l *ChangeLog) error {
 	applied := l.byID()
 	type moment struct {
 		at   time.Duration
@@ -95,7 +95,7 @@ type observation struct {
 // position returns the rev of o if it is a successful write. Otherwise it returns
 // the lowest rev, starting at floor, whose state matches what o observed. It
 // returns false if o has no valid position.
-func (l *Ledger) position(o Op, floor int64) (int64, bool) {
+func (l *ChangeLog) position(o Op, floor int64) (int64, bool) {
 	if o.Writes() && o.Outcome == OK {
 		return o.Rev, o.Rev > floor && o.Rev <= l.Rev()
 	}
@@ -116,7 +116,7 @@ func (l *Ledger) position(o Op, floor int64) (int64, bool) {
 }
 
 // observations returns what a read or a rejected write observed.
-func (l *Ledger) observations(o Op) []observation {
+func (l *ChangeLog) observations(o Op) []observation {
 	exact := func(path string, rev int64) observation { return observation{path, rev, rev} }
 	switch o.Kind {
 	case List:
@@ -150,7 +150,7 @@ func (l *Ledger) observations(o Op) []observation {
 }
 
 // byID returns the revs at which the changes of each write appear.
-func (l *Ledger) byID() map[string][]int64 {
+func (l *ChangeLog) byID() map[string][]int64 {
 	revs := map[string][]int64{}
 	for i, step := range l.steps {
 		rev := int64(i + 1)
@@ -168,7 +168,7 @@ func (l *Ledger) byID() map[string][]int64 {
 //   - A condition that failed did not hold at the rev that the mismatch reported.
 //   - A list at a past rev equals the tree at that rev.
 //   - A rev that was too late is older than a history of the given number of revs.
-func Answers(ops []Op, l *Ledger, history int64) error {
+func Answers(ops []Op, l *ChangeLog, history int64) error {
 	var p Problems
 	for _, o := range ops {
 		switch {
@@ -191,7 +191,7 @@ func Answers(ops []Op, l *Ledger, history int64) error {
 
 // checkList checks the files of a list, and compares them with the tree at o.At if
 // that is set.
-func (l *Ledger) checkList(o Op) Problems {
+func (l *ChangeLog) checkList(o Op) Problems {
 	var p Problems
 	if o.At != 0 {
 		if err := l.SameFiles("a list", o.Path, o.At, o.Files); err != nil {

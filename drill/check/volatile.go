@@ -1,10 +1,10 @@
 package check
 
-// Volatile marks the files that match glob as volatile. A store may forget a
+// MarkVolatile marks the files that match glob as volatile. A store may forget a
 // rewrite of such a file after the file's next change. It must not forget the
 // creation or deletion of the file, or a change that shares its rev with others.
 // Forgotten changes do not count toward the length of the history.
-func (l *Ledger) Volatile(glob string) {
+func (l *ChangeLog) MarkVolatile(glob string) {
 	l.forgettable = map[int64]bool{}
 	m := newMatcher(glob)
 	for path, all := range l.paths {
@@ -12,7 +12,7 @@ func (l *Ledger) Volatile(glob string) {
 			continue
 		}
 		for i, e := range all {
-			if i > 0 && i+1 < len(all) && !e.Del && !all[i-1].Del && len(l.Step(e.Rev)) == 1 {
+			if i > 0 && i+1 < len(all) && !e.Del && !all[i-1].Del && len(l.ChangesAt(e.Rev)) == 1 {
 				l.forgettable[e.Rev] = true
 			}
 		}
@@ -21,7 +21,7 @@ func (l *Ledger) Volatile(glob string) {
 
 // skipForgotten removes the changes from log that the store may forget, except
 // those for which there(rev) is true.
-func (l *Ledger) skipForgotten(log []Event, there func(rev int64) bool) []Event {
+func (l *ChangeLog) skipForgotten(log []Event, there func(rev int64) bool) []Event {
 	var out []Event
 	for _, e := range log {
 		if !l.forgettable[e.Rev] || there(e.Rev) {
@@ -34,7 +34,7 @@ func (l *Ledger) skipForgotten(log []Event, there func(rev int64) bool) []Event 
 // acceptOlder returns a copy of got for the comparison with want. It replaces each
 // file with the version in want if got has an older version and the store may have
 // forgotten all later changes.
-func (l *Ledger) acceptOlder(got, want map[string]Event) map[string]Event {
+func (l *ChangeLog) acceptOlder(got, want map[string]Event) map[string]Event {
 	out := make(map[string]Event, len(got))
 	for path, f := range got {
 		out[path] = f
@@ -47,7 +47,7 @@ func (l *Ledger) acceptOlder(got, want map[string]Event) map[string]Event {
 
 // mayBeNewest reports whether f is an earlier version of e and the store may have
 // forgotten all changes after f, up to e.
-func (l *Ledger) mayBeNewest(f, e Event) bool {
+func (l *ChangeLog) mayBeNewest(f, e Event) bool {
 	if was, _, ok := l.At(f.Path, f.Rev); !ok || was != f || f.Rev > e.Rev {
 		return false
 	}
@@ -61,7 +61,7 @@ func (l *Ledger) mayBeNewest(f, e Event) bool {
 
 // maxOldest returns the highest rev at which the history can begin if the store
 // keeps the given number of revs, whichever changes it has forgotten.
-func (l *Ledger) maxOldest(history int64) int64 {
+func (l *ChangeLog) maxOldest(history int64) int64 {
 	rev := l.Rev()
 	for ; rev > 1; rev-- {
 		if l.forgettable[rev] {

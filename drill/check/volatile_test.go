@@ -18,9 +18,9 @@ var heartbeats = []Event{
 	set("/s/a", "9", 9),
 }
 
-func volatileLedger(t *testing.T) *Ledger {
+func volatileLedger(t *testing.T) *ChangeLog {
 	l := ledger(t, heartbeats)
-	l.Volatile("/s/*")
+	l.MarkVolatile("/s/*")
 	return l
 }
 
@@ -52,20 +52,20 @@ func pick(revs ...int64) (some []Event) {
 
 func TestMergeVolatile(t *testing.T) {
 	for name, c := range map[string]struct {
-		stretches []Stretch
+		stretches []WatchSegment
 		written   []Event
 		unsure    int
 		holes     int
 		want      string
 	}{
-		"rewrites left out":             {[]Stretch{{"x", pick(1, 3, 4, 6, 8, 9)}, {"y", heartbeats}}, nil, 0, 0, ""},
-		"known from its writer":         {[]Stretch{{"x", pick(1, 3, 4, 5, 6, 8, 9)}}, pick(2, 7), 0, 0, ""},
-		"known from no record":          {[]Stretch{{"x", pick(1, 3, 4, 5, 6, 7, 8, 9)}}, nil, 1, 1, ""},
-		"canary: no caller wrote rev 2": {[]Stretch{{"x", pick(1, 3, 4, 5, 6, 7, 8, 9)}}, nil, 0, 1, "rev 3 right after 1"},
-		"canary: not a session":         {[]Stretch{{"x", pick(1, 2, 3, 5)}, {"y", heartbeats}}, nil, 9, 0, "rev 5 right after 3"},
-		"canary: with another file":     {[]Stretch{{"x", pick(4, 5, 7)}, {"y", heartbeats}}, nil, 9, 0, "rev 7 right after 5"},
-		"canary: a deletion":            {[]Stretch{{"x", pick(7, 9)}, {"y", heartbeats}}, nil, 9, 0, "rev 9 right after 7"},
-		"canary: another was written":   {[]Stretch{{"x", heartbeats}, {"y", append(pick(1), set("/s/a", "x", 2))}}, nil, 0, 0, "two histories"},
+		"rewrites left out":             {[]WatchSegment{{"x", pick(1, 3, 4, 6, 8, 9)}, {"y", heartbeats}}, nil, 0, 0, ""},
+		"known from its writer":         {[]WatchSegment{{"x", pick(1, 3, 4, 5, 6, 8, 9)}}, pick(2, 7), 0, 0, ""},
+		"known from no record":          {[]WatchSegment{{"x", pick(1, 3, 4, 5, 6, 7, 8, 9)}}, nil, 1, 1, ""},
+		"canary: no caller wrote rev 2": {[]WatchSegment{{"x", pick(1, 3, 4, 5, 6, 7, 8, 9)}}, nil, 0, 1, "rev 3 right after 1"},
+		"canary: not a session":         {[]WatchSegment{{"x", pick(1, 2, 3, 5)}, {"y", heartbeats}}, nil, 9, 0, "rev 5 right after 3"},
+		"canary: with another file":     {[]WatchSegment{{"x", pick(4, 5, 7)}, {"y", heartbeats}}, nil, 9, 0, "rev 7 right after 5"},
+		"canary: a deletion":            {[]WatchSegment{{"x", pick(7, 9)}, {"y", heartbeats}}, nil, 9, 0, "rev 9 right after 7"},
+		"canary: another was written":   {[]WatchSegment{{"x", heartbeats}, {"y", append(pick(1), set("/s/a", "x", 2))}}, nil, 0, 0, "two histories"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, holes, err := Merge(c.stretches, "/s/*", c.written, c.unsure)
@@ -111,10 +111,10 @@ func TestRecordedVolatile(t *testing.T) {
 
 func TestWindowVolatile(t *testing.T) {
 	l := volatileLedger(t)
-	must(t, l.SameWindow("it", heartbeats, 9), "")
-	must(t, l.SameWindow("it", pick(1, 4, 6, 8, 9), 9), "")
-	must(t, l.SameWindow("it", pick(1, 4, 8, 9), 9), "it has rev 8")
-	must(t, l.SameWindow("it", append(pick(1), set("/s/a", "x", 3)), 3), "it has rev 3")
+	must(t, l.SameHistory("it", heartbeats, 9), "")
+	must(t, l.SameHistory("it", pick(1, 4, 6, 8, 9), 9), "")
+	must(t, l.SameHistory("it", pick(1, 4, 8, 9), 9), "it has rev 8")
+	must(t, l.SameHistory("it", append(pick(1), set("/s/a", "x", 3)), 3), "it has rev 3")
 	must(t, l.SameFiles("it", "/s/*", 5, pick(1)), "")
 	must(t, l.SameFiles("it", "/s/*", 5, pick(3)), "")
 	must(t, l.SameFiles("it", "/s/*", 7, pick(3)), "it at rev 7 has rev 3")

@@ -82,9 +82,9 @@ type Stream struct {
 	// may deliver more after To.
 	From, To int64
 	Items    []Item
-	// Gone holds revs that a store may have forgotten. The stream may lack them,
+	// Forgettable holds revs that a store may have forgotten. The stream may lack them,
 	// but must not deliver them out of order. nil means none.
-	Gone map[int64]bool
+	Forgettable map[int64]bool
 }
 
 // Filter returns the events that match glob with from <= rev <= to.
@@ -118,7 +118,7 @@ func Watch(s Stream, log []Event) error {
 				p.addf("bookmarked: mark %d after mark %d", it.Rev, mark)
 			}
 			mark = max(mark, it.Rev)
-			for next < len(want) && want[next].Rev <= mark && s.Gone[want[next].Rev] {
+			for next < len(want) && want[next].Rev <= mark && s.Forgettable[want[next].Rev] {
 				next++
 			}
 			if next < len(want) && want[next].Rev <= it.Rev {
@@ -146,13 +146,13 @@ func Watch(s Stream, log []Event) error {
 			p.addf("bookmarked: %v after mark %d", e, mark)
 		}
 		last = max(last, e.Rev)
-		next = p.expect(e, want, next, s.Gone)
+		next = p.expect(e, want, next, s.Forgettable)
 		if more := next < len(want) && want[next].Rev == e.Rev; more != it.More {
 			p.addf("atomic: %v with more = %v", e, it.More)
 		}
 	}
 	for _, w := range want[min(next, len(want)):] {
-		if s.Gone[w.Rev] {
+		if s.Forgettable[w.Rev] {
 			continue
 		}
 		if w.Rev <= s.To {

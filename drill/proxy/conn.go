@@ -53,7 +53,7 @@ func (c *conn) pass(d Direction) bool {
 		}
 		return false
 	}
-	if g := c.link.gates[d]; g.isOpen() || c.link.affects(c.near) {
+	if g := c.link.barriers[d]; g.isOpen() || c.link.affects(c.near) {
 		return g.pass(c.done)
 	}
 	select {
@@ -112,9 +112,9 @@ func (c *conn) pump(d Direction, src, dst *net.TCPConn, lose func([]byte) bool) 
 	defer reader.Wait()
 	defer c.reset()
 
-	var f *frames
+	var f *frameSplitter
 	if lose != nil {
-		f = &frames{lose: lose}
+		f = &frameSplitter{lose: lose}
 	}
 	for k := range queue {
 		if !c.wait(k.due) || !c.pass(d) {
@@ -192,16 +192,16 @@ const (
 	frameData   = 0
 )
 
-// frames splits the bytes that a server sends into frames. Only one goroutine uses
+// frameSplitter splits the bytes that a server sends into frames. Only one goroutine uses
 // it.
-type frames struct {
+type frameSplitter struct {
 	lose    func(payload []byte) bool
 	partial []byte // incomplete last frame
 }
 
 // feed buffers in, the next bytes from the server, and returns all complete frames.
 // If a DATA frame must be dropped, lost is true and out ends before that frame.
-func (f *frames) feed(in []byte) (out []byte, lost bool) {
+func (f *frameSplitter) feed(in []byte) (out []byte, lost bool) {
 	buf := append(f.partial, in...)
 	at := 0
 	for len(buf)-at >= frameHeader {

@@ -6,5 +6,5 @@
 // Cutting a link acts on TCP like cutting a cable: no bytes arrive, neither end is
 // notified, and the missing bytes arrive after the link is healed. A reset discards
 // the bytes in transit, and both ends notice it at once. While the target is down,
-// a link refuses connections, as the target would ([Link.Gone]).
+// a link refuses connections, as the target would ([Link.SetTargetDown]).
 package proxy

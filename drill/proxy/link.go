@@ -47,13 +47,13 @@ type Options struct {
 // goroutine that dials the target, and a reader and a writer for each direction. Close
 // stops all of them and waits for them.
 type Link struct {
-	target  string
-	addr    string
-	opts    Options
-	gates   [2]*gate
-	delay   [2]atomic.Int64 // nanoseconds, per direction
-	limits  [2]limiter
-	running sync.WaitGroup
+	target   string
+	addr     string
+	opts     Options
+	barriers [2]*barrier
+	delay    [2]atomic.Int64 // nanoseconds, per direction
+	limits   [2]limiter
+	running  sync.WaitGroup
 
 	mu         sync.Mutex
 	conns      map[*conn]struct{} // guarded by mu
@@ -69,11 +69,11 @@ type Link struct {
 // New starts a link that forwards connections to target.
 func New(target string, o Options) (*Link, error) {
 	l := &Link{
-		target: target,
-		addr:   o.Addr,
-		opts:   o,
-		gates:  [2]*gate{newGate(), newGate()},
-		conns:  map[*conn]struct{}{},
+		target:   target,
+		addr:     o.Addr,
+		opts:     o,
+		barriers: [2]*barrier{newBarrier(), newBarrier()},
+		conns:    map[*conn]struct{}{},
 	}
 	if l.addr == "" {
 		l.addr = "127.0.0.1:0"
@@ -102,13 +102,13 @@ func (l *Link) listen() error {
 // Addr returns the link's address, as host:port.
 func (l *Link) Addr() string { return l.addr }
 
-// Gone makes the link refuse connections, as the target does while nothing listens
+// SetTargetDown makes the link refuse connections, as the target does while nothing listens
 // there. A cut link still accepts them.
-func (l *Link) Gone() error { return l.update(func() { l.targetDown = true }) }
+func (l *Link) SetTargetDown() error { return l.update(func() { l.targetDown = true }) }
 
-// There undoes Gone. It returns an error if another process uses the link's
+// SetTargetUp undoes Gone. It returns an error if another process uses the link's
 // address.
-func (l *Link) There() error { return l.update(func() { l.targetDown = false }) }
+func (l *Link) SetTargetUp() error { return l.update(func() { l.targetDown = false }) }
 
 // refuses reports whether the link refuses new connections. The caller holds mu.
 func (l *Link) refuses() bool { return l.targetDown && !l.cut }
@@ -134,16 +134,16 @@ func (l *Link) update(fn func()) error {
 // Cut stops traffic in the given direction. Connections stay open and their bytes
 // are held back. Like There, Cut returns an error if it can't listen.
 func (l *Link) Cut(d Direction) error {
-	for _, g := range l.gatesOf(d) {
+	for _, g := range l.barriersOf(d) {
 		g.shut()
 	}
 	return l.update(func() { l.cut = true })
 }
 
-// Only makes cuts affect only the connections for which selects returns true. Its
+// LimitCutsTo makes cuts affect only the connections for which selects returns true. Its
 // argument is the link's side of the connection to the client. While the link is cut,
 // selects is called for each chunk.
-func (l *Link) Only(selects func(client *net.TCPConn) bool) {
+func (l *Link) LimitCutsTo(selects func(client *net.TCPConn) bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.only = selects
@@ -161,7 +161,7 @@ func (l *Link) affects(client *net.TCPConn) bool {
 func (l *Link) Heal() {
 	l.Delay(Both, 0)
 	l.Limit(Both, 0)
-	for _, g := range l.gates {
+	for _, g := range l.barriers {
 		g.open()
 	}
 	_ = l.update(func() { l.cut = false }) // can't fail: it never starts to listen
@@ -223,11 +223,11 @@ func (l *Link) Close() {
 	l.running.Wait()
 }
 
-func (l *Link) gatesOf(d Direction) []*gate {
+func (l *Link) barriersOf(d Direction) []*barrier {
 	if d == Both {
-		return l.gates[:]
+		return l.barriers[:]
 	}
-	return l.gates[d : d+1]
+	return l.barriers[d : d+1]
 }
 
 func (l *Link) accept(ln net.Listener) {
@@ -275,43 +275,43 @@ func (l *Link) remove(c *conn) {
 	delete(l.conns, c)
 }
 
-// gate blocks goroutines while it is shut.
-type gate struct {
+// barrier blocks goroutines while it is shut.
+type barrier struct {
 	mu sync.Mutex
 	ch chan struct{} // closed while the gate is open; guarded by mu
 }
 
-func newGate() *gate {
-	g := &gate{ch: make(chan struct{})}
+func newBarrier() *barrier {
+	g := &barrier{ch: make(chan struct{})}
 	close(g.ch)
 	return g
 }
 
-func (g *gate) shut() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (b *barrier) shut() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	select {
-	case <-g.ch:
-		g.ch = make(chan struct{})
+	case <-b.ch:
+		b.ch = make(chan struct{})
 	default:
 	}
 }
 
-func (g *gate) open() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (b *barrier) open() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	select {
-	case <-g.ch:
+	case <-b.ch:
 	default:
-		close(g.ch)
+		close(b.ch)
 	}
 }
 
-func (g *gate) isOpen() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (b *barrier) isOpen() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	select {
-	case <-g.ch:
+	case <-b.ch:
 		return true
 	default:
 		return false
@@ -319,10 +319,10 @@ func (g *gate) isOpen() bool {
 }
 
 // pass waits until the gate is open. It returns false if done is closed first.
-func (g *gate) pass(done <-chan struct{}) bool {
-	g.mu.Lock()
-	ch := g.ch
-	g.mu.Unlock()
+func (b *barrier) pass(done <-chan struct{}) bool {
+	b.mu.Lock()
+	ch := b.ch
+	b.mu.Unlock()
 	select {
 	case <-done:
 		return false

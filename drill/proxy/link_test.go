@@ -252,7 +252,7 @@ func TestFramesInAnyPieces(t *testing.T) {
 	all = append(all, frame(frameData, "never")...)
 	for size := 1; size <= len(all); size++ {
 		var asked []string
-		f := &frames{lose: func(p []byte) bool {
+		f := &frameSplitter{lose: func(p []byte) bool {
 			asked = append(asked, string(p))
 			return string(p) == "lose me"
 		}}
@@ -299,7 +299,7 @@ func TestRefusesWhileTheTargetIsGone(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	must(l.Gone())
+	must(l.SetTargetDown())
 	if !refused() {
 		t.Error("the link accepts connections although its target is down")
 	}
@@ -311,7 +311,7 @@ func TestRefusesWhileTheTargetIsGone(t *testing.T) {
 	if !refused() {
 		t.Error("after Heal, the link accepts connections although its target is down")
 	}
-	must(l.There())
+	must(l.SetTargetUp())
 	c := dial(t, l)
 	send(t, c, "a")
 	expect(t, c, "a")
@@ -335,7 +335,7 @@ func TestLateConnectionIsReset(t *testing.T) {
 		t.Fatal(err)
 	}
 	send(t, client, "a")
-	if err := l.Gone(); err != nil {
+	if err := l.SetTargetDown(); err != nil {
 		t.Fatal(err)
 	}
 	l.Carry(accepted)

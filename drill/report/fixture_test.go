@@ -44,7 +44,7 @@ func sampleReport() *drill.Report {
 // starts, writes stop for outage.
 func sampleRun(r *drill.Report, rng *rand.Rand, name string, from, outage time.Duration, faults ...drill.Fault) drill.Run {
 	run := drill.Run{
-		Drill: name, Seed: rng.Uint64(), From: from, To: from + 12*time.Second, Faults: faults, Harmed: faults[0].From,
+		Drill: name, Seed: rng.Uint64(), From: from, To: from + 12*time.Second, Faults: faults, Injected: faults[0].From,
 		Healed: faults[len(faults)-1].To, Outage: outage, OutageFrom: faults[0].From + 2*msec, Recovery: 5 * msec,
 		Before:    drill.Latency{P50: 1900 * time.Microsecond, P99: 4200 * time.Microsecond, Max: 9 * msec},
 		During:    drill.Latency{P50: 2100 * time.Microsecond, P99: 9800 * time.Microsecond, Max: outage + 3*msec},

@@ -107,7 +107,7 @@ func JSON(w io.Writer, r *drill.Report) error {
 func newRunJSON(run drill.Run) runJSON {
 	j := runJSON{
 		Drill: run.Drill, Seed: run.Seed, Passed: len(run.Checks) > 0 && !failed(run),
-		FromMS: ms(run.From), HarmedMS: ms(run.Harmed), HealedMS: ms(run.Healed), ToMS: ms(run.To),
+		FromMS: ms(run.From), HarmedMS: ms(run.Injected), HealedMS: ms(run.Healed), ToMS: ms(run.To),
 		OutageMS: ms(run.Outage), OutageFromMS: ms(run.OutageFrom),
 		Before: newLatencyJSON(run.Before), During: newLatencyJSON(run.During),
 		Dir: run.Dir, Snapshots: run.Snapshots, Watches: run.Streams, Watched: run.Watched, Resyncs: run.Resyncs, TooLate: run.TooLate,

@@ -55,8 +55,8 @@ const (
 	// Interrupted means that some drills were not checked, and that all other
 	// checks held.
 	Interrupted Verdict = "interrupted"
-	// Nothing means that there were no checks.
-	Nothing Verdict = "nothing checked"
+	// NothingChecked means that there were no checks.
+	NothingChecked Verdict = "nothing checked"
 )
 
 // Judge returns the verdict on r.
@@ -68,7 +68,7 @@ func Judge(r *drill.Report) Verdict {
 	case r.Interrupted:
 		return Interrupted
 	case total == 0:
-		return Nothing
+		return NothingChecked
 	case slices.ContainsFunc(r.Runs, func(run drill.Run) bool { return len(run.Checks) == 0 }):
 		return Interrupted
 	}
@@ -105,7 +105,7 @@ func headline(r *drill.Report) string {
 		return fmt.Sprintf("%d of %s failed in %s", total-passed, plural(total, "check", "checks"), drills)
 	case Interrupted:
 		return fmt.Sprintf("ended before all was done; %s held so far", plural(passed, "check", "checks"))
-	case Nothing:
+	case NothingChecked:
 		return "no drill was checked"
 	}
 	if total == 1 {

@@ -20,8 +20,8 @@ func TestVerdicts(t *testing.T) {
 		want   Verdict
 		text   string
 	}{
-		{drill.Report{}, Nothing, "no drill was checked"},
-		{drill.Report{Runs: []drill.Run{run()}}, Nothing, "no drill was checked"},
+		{drill.Report{}, NothingChecked, "no drill was checked"},
+		{drill.Report{Runs: []drill.Run{run()}}, NothingChecked, "no drill was checked"},
 		{drill.Report{Runs: []drill.Run{run(held)}}, Passed, "the one check held in 1 drill"},
 		{drill.Report{Runs: []drill.Run{run(held, held), run(held)}}, Passed, "all 3 checks held in 2 runs of 1 drill"},
 		{drill.Report{Runs: []drill.Run{run(held), run(broken)}}, Failed, "1 of 2 checks failed in 2 runs of 1 drill"},
@@ -129,16 +129,16 @@ func TestSave(t *testing.T) {
 	}
 }
 
-type broken struct{}
+type failingWriter struct{}
 
 var errBroken = errors.New("broken")
 
-func (broken) Write([]byte) (int, error) { return 0, errBroken }
+func (failingWriter) Write([]byte) (int, error) { return 0, errBroken }
 
 func TestWriterFails(t *testing.T) {
 	r := sampleReport()
 	for name, err := range map[string]error{
-		"Text": Text(broken{}, r), "JSON": JSON(broken{}, r),
+		"Text": Text(failingWriter{}, r), "JSON": JSON(failingWriter{}, r),
 	} {
 		if !errors.Is(err, errBroken) {
 			t.Errorf("%s: %v", name, err)

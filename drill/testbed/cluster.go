@@ -237,9 +237,9 @@ func (c *Cluster) createNodes() error {
 	return nil
 }
 
-// Named returns a cluster whose nodes have only names, for tests of code that needs
+// NamesOnly returns a cluster whose nodes have only names, for tests of code that needs
 // nothing else.
-func Named(nodes int) *Cluster {
+func NamesOnly(nodes int) *Cluster {
 	c := &Cluster{}
 	for i := range nodes {
 		c.nodes = append(c.nodes, &Node{Name: string(rune('a' + i)), c: c})

@@ -92,13 +92,13 @@ func (n *Node) JoinAgain(by *Node) {
 	n.moved = true
 }
 
-// FindBy makes the node start with --join and the client address of other, instead
+// FindClusterAt makes the node start with --join and the client address of other, instead
 // of --cluster.
-func (n *Node) FindBy(other *Node) { n.join = n.c.URI(other) }
+func (n *Node) FindClusterAt(other *Node) { n.join = n.c.URI(other) }
 
-// Beside starts a separate cluster of one node in dir, with the same program and
+// StartBeside starts a separate cluster of one node in dir, with the same program and
 // settings. prepare can fill the node's data directory before the node starts.
-func (c *Cluster) Beside(dir string, prepare func(*Node)) *Cluster {
+func (c *Cluster) StartBeside(dir string, prepare func(*Node)) *Cluster {
 	c.t.Helper()
 	o := c.opts
 	o.Dir = dir

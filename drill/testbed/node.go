@@ -41,7 +41,7 @@ type Node struct {
 	etcdAddr   string      // empty without Options.Etcd
 	clientLink *proxy.Link // link between clients and the node, or nil
 	bin        string      // program of the next start; empty means the cluster's
-	join       string      // value of --join, which replaces --cluster; see Join and FindBy
+	join       string      // value of --join, which replaces --cluster; see Join and FindClusterAt
 	moved      bool        // other nodes use peerAddr, not the links; see Move and JoinAgain
 
 	mu   sync.Mutex
@@ -72,9 +72,9 @@ func (n *Node) EtcdAddr() string { return n.etcdAddr }
 // DataDir returns the node's data directory.
 func (n *Node) DataDir() string { return n.dataDir }
 
-// Front returns the link between clients and the node. It is nil without
+// ClientLink returns the link between clients and the node. It is nil without
 // Options.LoseReply and Options.ClientProxy.
-func (n *Node) Front() *proxy.Link { return n.clientLink }
+func (n *Node) ClientLink() *proxy.Link { return n.clientLink }
 
 // webListen returns the value of --web.
 func (n *Node) webListen() string {
@@ -135,13 +135,13 @@ func (n *Node) Start() {
 	n.checkExit()
 	links := n.c.linksTo(n)
 	for _, l := range links {
-		if err := l.There(); err != nil {
+		if err := l.SetTargetUp(); err != nil {
 			n.c.t.Fatalf("start node %s: %v", n.Name, err)
 		}
 	}
 	p, err := startProcess(cmp.Or(n.bin, n.c.bin), n.Args(), n.logPath, func() {
 		for _, l := range links {
-			_ = l.Gone() // can't fail: it never starts to listen
+			_ = l.SetTargetDown() // can't fail: it never starts to listen
 		}
 	})
 	if err != nil {

@@ -22,9 +22,9 @@ const (
 
 // Ports returns each free port of its block once.
 type Ports struct {
-	guard net.Listener // listens on the first port of the block
-	next  int
-	end   int
+	reservation net.Listener // listens on the first port of the block
+	next        int
+	end         int
 }
 
 // NewPorts reserves a free block. The search starts at a random block.
@@ -34,7 +34,7 @@ func NewPorts() (*Ports, error) {
 	for i := range blocks {
 		first := firstPort + (at+i)%blocks*portBlock
 		if guard, err := net.Listen("tcp", local(first)); err == nil {
-			return &Ports{guard: guard, next: first + 1, end: first + portBlock}, nil
+			return &Ports{reservation: guard, next: first + 1, end: first + portBlock}, nil
 		}
 	}
 	return nil, fmt.Errorf("no free ports from %d to %d", firstPort, lastPort)
@@ -56,4 +56,4 @@ func (p *Ports) FreeAddr() (string, error) {
 }
 
 // Close releases the block.
-func (p *Ports) Close() { p.guard.Close() }
+func (p *Ports) Close() { p.reservation.Close() }

@@ -10,8 +10,8 @@ import (
 	"sync"
 )
 
-// Solo implements TB outside of tests. Its methods are safe for concurrent use.
-type Solo struct {
+// StandaloneTB implements TB outside of tests. Its methods are safe for concurrent use.
+type StandaloneTB struct {
 	name string
 	dir  string // for temporary directories
 	logf func(format string, args ...any)
@@ -22,12 +22,12 @@ type Solo struct {
 	dirs     int      // guarded by mu
 }
 
-// RunSolo runs fn in a new goroutine, like a test, and then its cleanup functions.
+// RunStandalone runs fn in a new goroutine, like a test, and then its cleanup functions.
 // It returns the messages of Errorf and Fatalf as an error. Temporary directories
 // are created below dir and not removed. If logf is not nil, it receives every
 // message.
-func RunSolo(name, dir string, logf func(format string, args ...any), fn func(TB)) error {
-	t := &Solo{name: name, dir: dir, logf: logf}
+func RunStandalone(name, dir string, logf func(format string, args ...any), fn func(TB)) error {
+	t := &StandaloneTB{name: name, dir: dir, logf: logf}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -44,20 +44,20 @@ func RunSolo(name, dir string, logf func(format string, args ...any), fn func(TB
 }
 
 // Helper does nothing.
-func (t *Solo) Helper() {}
+func (t *StandaloneTB) Helper() {}
 
-// Name returns the name given to RunSolo.
-func (t *Solo) Name() string { return t.name }
+// Name returns the name given to RunStandalone.
+func (t *StandaloneTB) Name() string { return t.name }
 
 // Logf logs a message.
-func (t *Solo) Logf(format string, args ...any) {
+func (t *StandaloneTB) Logf(format string, args ...any) {
 	if t.logf != nil {
 		t.logf(format, args...)
 	}
 }
 
 // Errorf logs a message and marks the run as failed.
-func (t *Solo) Errorf(format string, args ...any) {
+func (t *StandaloneTB) Errorf(format string, args ...any) {
 	t.Logf(format, args...)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -65,27 +65,27 @@ func (t *Solo) Errorf(format string, args ...any) {
 }
 
 // Fatalf is like Errorf, but also exits the calling goroutine.
-func (t *Solo) Fatalf(format string, args ...any) {
+func (t *StandaloneTB) Fatalf(format string, args ...any) {
 	t.Errorf(format, args...)
 	runtime.Goexit()
 }
 
 // Failed reports whether the run has failed.
-func (t *Solo) Failed() bool {
+func (t *StandaloneTB) Failed() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.errs) > 0
 }
 
 // Cleanup registers a function to call after the run. The last one is called first.
-func (t *Solo) Cleanup(fn func()) {
+func (t *StandaloneTB) Cleanup(fn func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.cleanups = append(t.cleanups, fn)
 }
 
 // TempDir returns a new directory.
-func (t *Solo) TempDir() string {
+func (t *StandaloneTB) TempDir() string {
 	t.mu.Lock()
 	t.dirs++
 	dir := filepath.Join(t.dir, fmt.Sprint("data", t.dirs))
@@ -96,7 +96,7 @@ func (t *Solo) TempDir() string {
 	return dir
 }
 
-func (t *Solo) cleanUp() {
+func (t *StandaloneTB) cleanUp() {
 	for {
 		t.mu.Lock()
 		n := len(t.cleanups)

@@ -62,10 +62,10 @@ func TestFollow(t *testing.T) {
 	}
 }
 
-// unwatchable is a store that denies each watch.
-type unwatchable struct{ client.Source }
+// noWatchStore is a store that denies each watch.
+type noWatchStore struct{ client.Source }
 
-func (unwatchable) Watch(context.Context, string, ...client.WatchOption) iter.Seq2[client.Event, error] {
+func (noWatchStore) Watch(context.Context, string, ...client.WatchOption) iter.Seq2[client.Event, error] {
 	return func(yield func(client.Event, error) bool) { yield(client.Event{}, client.ErrDenied) }
 }
 
@@ -73,7 +73,7 @@ func TestDenialIsOnlyReported(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, store *fakestore.Store) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		err := follow(ctx, unwatchable{store.Client()}, func(_ *Settings, _ int64, err error) {
+		err := follow(ctx, noWatchStore{store.Client()}, func(_ *Settings, _ int64, err error) {
 			if errors.Is(err, client.ErrDenied) {
 				stop()
 			}

@@ -219,7 +219,7 @@ func meet(t *testing.T, port, caller credentials.TransportCredentials, host stri
 func TestClients(t *testing.T) {
 	dir, other := cluster(t), cluster(t)
 	key := func(path string) credentials.TransportCredentials { return open(t, path, Policy{}).Dial() }
-	none := dialerWithout{insecure.NewCredentials()}
+	none := certlessDialer{insecure.NewCredentials()}
 	for _, c := range []struct {
 		name   string
 		caller credentials.TransportCredentials
@@ -267,12 +267,12 @@ func TestWritePEM(t *testing.T) {
 	}
 }
 
-// dialerWithout trusts any node and has no certificate.
-type dialerWithout struct {
+// certlessDialer trusts any node and has no certificate.
+type certlessDialer struct {
 	credentials.TransportCredentials
 }
 
-func (dialerWithout) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (certlessDialer) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	c := config()
 	c.InsecureSkipVerify = true
 	return credentials.NewTLS(c).ClientHandshake(ctx, authority, conn)

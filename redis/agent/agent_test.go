@@ -212,7 +212,7 @@ func (n *node) until(what string, ok func() bool) {
 
 // testEnv returns what a part of an agent needs to use a Redis, without a store.
 func testEnv(t *testing.T, target replica.Target) *env {
-	e := &env{redis: newServer(target), cfg: Config{Dir: t.TempDir()}, log: slog.New(slog.DiscardHandler)}
+	e := &env{redis: newRedisClient(target), cfg: Config{Dir: t.TempDir()}, log: slog.New(slog.DiscardHandler)}
 	e.records = openRecords(e.cfg.Dir)
 	t.Cleanup(e.records.wait)
 	t.Cleanup(e.redis.close)

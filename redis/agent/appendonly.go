@@ -11,9 +11,9 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/stall"
 )
 
-// appendOnly reads the append-only file of Redis, which consists of the parts in a manifest. Only
+// aofReader reads the append-only file of Redis, which consists of the parts in a manifest. Only
 // the loop uses it.
-type appendOnly struct {
+type aofReader struct {
 	*env
 	disk stall.Worker
 	// seq is the result of baseSeq while INFO has the values in seqOf.
@@ -21,15 +21,15 @@ type appendOnly struct {
 	seqOf [4]string
 }
 
-// part is a part of an append-only file.
-type part struct {
+// aofPart is a part of an append-only file.
+type aofPart struct {
 	path string
 	size int64
 	seq  int64 // its number among the parts of its kind
 }
 
 // withParts calls fn with the parts of the file. After an error, fn may still be running.
-func (a *appendOnly) withParts(ctx context.Context, fn func([]part) error) error {
+func (a *aofReader) withParts(ctx context.Context, fn func([]aofPart) error) error {
 	dir, err := a.redis.get(ctx, "dir")
 	if err != nil {
 		return err
@@ -49,9 +49,9 @@ func (a *appendOnly) withParts(ctx context.Context, fn func([]part) error) error
 }
 
 // size returns the size of the file, or false if that is unknown. base is the size of its first part.
-func (a *appendOnly) size(ctx context.Context, base int64) (int64, bool) {
+func (a *aofReader) size(ctx context.Context, base int64) (int64, bool) {
 	var size int64
-	err := a.withParts(ctx, func(parts []part) error {
+	err := a.withParts(ctx, func(parts []aofPart) error {
 		if parts[0].size != base {
 			return os.ErrNotExist // in a container, that path may belong to another Redis
 		}
@@ -68,31 +68,31 @@ func (a *appendOnly) size(ctx context.Context, base int64) (int64, bool) {
 
 // baseSeq returns the number of the base file, or zero if that is unknown. It reads the manifest
 // only for a new process, and around a rewrite.
-func (a *appendOnly) baseSeq(ctx context.Context, in info) int64 {
+func (a *aofReader) baseSeq(ctx context.Context, in info) int64 {
 	of := [...]string{in["run_id"], in["loading"], in["aof_rewrites"], in["aof_rewrite_in_progress"]}
 	if in["aof_enabled"] != "1" || of == a.seqOf {
 		return a.seq
 	}
 	a.seqOf = of
 	a.seq = 0
-	var base part
-	if a.withParts(ctx, func(parts []part) error { base = parts[0]; return nil }) == nil {
+	var base aofPart
+	if a.withParts(ctx, func(parts []aofPart) error { base = parts[0]; return nil }) == nil {
 		a.seq = base.seq
 	}
 	return a.seq
 }
 
 // lacksRoom reports whether the disk of the file is known to have fewer than size bytes free.
-func (a *appendOnly) lacksRoom(ctx context.Context, size int64) bool {
+func (a *aofReader) lacksRoom(ctx context.Context, size int64) bool {
 	var st syscall.Statfs_t
-	err := a.withParts(ctx, func(parts []part) error { return syscall.Statfs(parts[0].path, &st) })
+	err := a.withParts(ctx, func(parts []aofPart) error { return syscall.Statfs(parts[0].path, &st) })
 	return err == nil && st.Bavail*uint64(st.Bsize) < uint64(size)
 }
 
 // read returns the bytes of the file between two of its sizes.
-func (a *appendOnly) read(ctx context.Context, from, to int64) ([]byte, error) {
+func (a *aofReader) read(ctx context.Context, from, to int64) ([]byte, error) {
 	var data []byte
-	err := a.withParts(ctx, func(parts []part) (err error) {
+	err := a.withParts(ctx, func(parts []aofPart) (err error) {
 		data, err = readParts(parts, from, to)
 		return err
 	})
@@ -103,12 +103,12 @@ func (a *appendOnly) read(ctx context.Context, from, to int64) ([]byte, error) {
 }
 
 // listParts returns the current parts in a manifest. There is at least one, and the base is first.
-func listParts(manifest string) ([]part, error) {
+func listParts(manifest string) ([]aofPart, error) {
 	text, err := os.ReadFile(manifest)
 	if err != nil {
 		return nil, err
 	}
-	var parts []part
+	var parts []aofPart
 	for line := range strings.Lines(string(text)) {
 		var name, kind string
 		var seq int64
@@ -123,7 +123,7 @@ func listParts(manifest string) ([]part, error) {
 		if err != nil {
 			return nil, err
 		}
-		parts = append(parts, part{path, st.Size(), seq})
+		parts = append(parts, aofPart{path, st.Size(), seq})
 	}
 	if len(parts) == 0 {
 		return nil, fmt.Errorf("%s lists no file", manifest)
@@ -132,7 +132,7 @@ func listParts(manifest string) ([]part, error) {
 }
 
 // readParts reads a range of bytes, which must be within one part.
-func readParts(parts []part, from, to int64) ([]byte, error) {
+func readParts(parts []aofPart, from, to int64) ([]byte, error) {
 	var start int64
 	for _, p := range parts {
 		if start <= from && to <= start+p.size {

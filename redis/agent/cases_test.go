@@ -227,7 +227,7 @@ func TestLostWritesAreSaved(t *testing.T) {
 	if string(text) != want {
 		t.Errorf("saved %q, want %q", text, want)
 	}
-	if filepath.Base(lost.File) != LostFile("g", last.Epoch) {
+	if filepath.Base(lost.File) != SavedCommandsFile("g", last.Epoch) {
 		t.Error(lost.File)
 	}
 	if m.redis.Do("EXISTS", "alone") != "0" || m.redis.Do("EXISTS", "both") != "1" {
@@ -250,7 +250,7 @@ func TestAgentRestart(t *testing.T) {
 	g := newGroup(t, 1, nil)
 	m, v := g.awaitMaster(0)
 	m.stop()
-	if set := m.redis.Do("CONFIG", "GET", "min-replicas-to-write"); set != fmt.Sprintf("[min-replicas-to-write %d]", shut) {
+	if set := m.redis.Do("CONFIG", "GET", "min-replicas-to-write"); set != fmt.Sprintf("[min-replicas-to-write %d]", rejectAllWrites) {
 		t.Errorf("the agent stopped before Redis rejected writes: %s", set)
 	}
 	if _, err := m.redis.Try("SET", "a", "1"); err == nil {
@@ -493,7 +493,7 @@ func TestClientsOfALostMaster(t *testing.T) {
 // regardless of the step at which the new master's agent stops.
 func TestAgentEndsAtEachStep(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []policy.Kind{policy.FreezeAndBid, policy.WriteRegister, policy.Promote, policy.OpenGate} {
+	for _, kind := range []policy.ActionKind{policy.FreezeAndBid, policy.WriteRegister, policy.Promote, policy.OpenGate} {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
 			g := newGroup(t, 3, nil)

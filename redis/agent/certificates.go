@@ -11,16 +11,16 @@ import (
 	"github.com/doozer-store/doozer/internal/keys"
 )
 
-// certificates are the chains on which one connection to Redis depends. Open connections outlive
+// certChains are the chains on which one connection to Redis depends. Open connections outlive
 // them, so nothing else shows that they expire.
-type certificates struct {
+type certChains struct {
 	redis []*x509.Certificate
 	agent []*x509.Certificate // nil unless Redis has asked for it
 }
 
 // record returns a copy of cfg that stores the chains of its handshake in c. It returns nil if cfg
 // is nil.
-func (c *certificates) record(cfg *tls.Config) *tls.Config {
+func (c *certChains) record(cfg *tls.Config) *tls.Config {
 	if cfg == nil {
 		return nil
 	}
@@ -61,7 +61,7 @@ func clientCertificate(cfg *tls.Config, req *tls.CertificateRequestInfo) (*tls.C
 }
 
 // warnings describes the certificates that should have been renewed.
-func (c *certificates) warnings() (list []string) {
+func (c *certChains) warnings() (list []string) {
 	if overdue := keys.Overdue(c.redis); overdue != "" {
 		list = append(list, "Redis: "+overdue+"; renew it, and load it with CONFIG SET tls-cert-file")
 	}

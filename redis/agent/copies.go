@@ -22,16 +22,16 @@ import (
 	"github.com/doozer-store/doozer/redis/replica"
 )
 
-// KeptFile returns the name of the RDB file in which an agent saves all of its
+// SavedCopyFile returns the name of the RDB file in which an agent saves all of its
 // Redis's data before that Redis becomes a replica in the failover of an epoch.
-func KeptFile(group string, epoch int64) string {
+func SavedCopyFile(group string, epoch int64) string {
 	return fmt.Sprintf("kept-%s-%d.rdb", group, epoch)
 }
 
-// copies are the saved copies of all data in this Redis. Only the loop uses them.
-type copies struct {
+// copySaver are the saved copies of all data in this Redis. Only the loop uses them.
+type copySaver struct {
 	*env
-	state *state
+	state *observedState
 	next  time.Time // earliest time of the next attempt
 	why   string    // why the last attempt failed
 	disk  stall.Worker
@@ -40,7 +40,7 @@ type copies struct {
 // onDisk calls fn, which uses the agent's directory. If that stalls, it waits only while the agent
 // has nothing else to do: until it stops, or the master of v is lost. After an error, fn may still
 // be running.
-func (c *copies) onDisk(ctx context.Context, v *failover.View, fn func() error) error {
+func (c *copySaver) onDisk(ctx context.Context, v *failover.View, fn func() error) error {
 	return c.disk.Do(fn, func() bool {
 		now := c.f.View()
 		return ctx.Err() != nil || now.Epoch != v.Epoch || !now.MasterAlive
@@ -49,21 +49,21 @@ func (c *copies) onDisk(ctx context.Context, v *failover.View, fn func() error) 
 
 // save saves a copy of all data in this Redis. The data is about to be replaced, and
 // the master may not have it.
-func (c *copies) save(ctx context.Context, v *failover.View, epoch int64) error {
+func (c *copySaver) save(ctx context.Context, v *failover.View, epoch int64) error {
 	if time.Now().Before(c.next) {
 		return errors.New(c.why)
 	}
-	keys := c.state.own.Keys
+	keys := c.state.local.Keys
 	path, size, err := c.write(ctx, v, epoch)
 	if err != nil {
-		c.next = time.Now().Add(keepPause)
+		c.next = time.Now().Add(copyPause)
 		c.why = fmt.Sprintf("it has %d keys that %s may lack, and can't become a replica until a copy is saved: %v; "+
 			"to discard its data instead, run '%s'", keys, v.Register.Node, err, replicaOfCommand(c.cfg.Announce, v.Register.Addr))
 		return errors.New(c.why)
 	}
 	c.why = ""
-	lost := failover.Lost{Bytes: size, Commands: -1, Keys: keys, File: path, Why: "a copy of all its data"}
-	if err := c.recordLoss(ctx, epoch, lost, failover.Lost{}); err != nil && !errors.Is(err, client.ErrNotExist) {
+	lost := failover.DataLoss{Bytes: size, Commands: -1, Keys: keys, File: path, Why: "a copy of all its data"}
+	if err := c.recordLoss(ctx, epoch, lost, failover.DataLoss{}); err != nil && !errors.Is(err, client.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -78,8 +78,8 @@ func replicaOfCommand(addr, master string) string {
 }
 
 // freeName returns a path for the copy of an epoch that no file has yet.
-func (c *copies) freeName(group string, epoch int64) string {
-	first := filepath.Join(c.cfg.Dir, KeptFile(group, epoch))
+func (c *copySaver) freeName(group string, epoch int64) string {
+	first := filepath.Join(c.cfg.Dir, SavedCopyFile(group, epoch))
 	path := first
 	for i := 2; exist(path); i++ {
 		path = fmt.Sprintf("%s.%d.rdb", strings.TrimSuffix(first, ".rdb"), i)
@@ -94,7 +94,7 @@ func exist(path string) bool {
 
 // write writes a copy of all data in this Redis, and returns its path and size. The file gets its
 // name only when it is complete. It makes Redis reject writes.
-func (c *copies) write(ctx context.Context, v *failover.View, epoch int64) (string, int64, error) {
+func (c *copySaver) write(ctx context.Context, v *failover.View, epoch int64) (string, int64, error) {
 	in, err := c.redis.info(ctx, "memory")
 	if err != nil {
 		return "", 0, err
@@ -114,7 +114,7 @@ func (c *copies) write(ctx context.Context, v *failover.View, epoch int64) (stri
 	if err != nil {
 		return "", 0, err
 	}
-	c.log.Warn("saving a copy of the data before this Redis becomes a replica", "keys", c.state.own.Keys, "file", path)
+	c.log.Warn("saving a copy of the data before this Redis becomes a replica", "keys", c.state.local.Keys, "file", path)
 	size, copyErr := c.copyTo(ctx, diskWriter{temp, onDisk})
 	err = onDisk(func() error {
 		return wholefile.Replace(path, temp, wholefile.Options{}, func(io.Writer) error { return copyErr })
@@ -122,7 +122,7 @@ func (c *copies) write(ctx context.Context, v *failover.View, epoch int64) (stri
 	return path, size, err
 }
 
-func (c *copies) copyTo(ctx context.Context, w io.Writer) (size int64, err error) {
+func (c *copySaver) copyTo(ctx context.Context, w io.Writer) (size int64, err error) {
 	if err := c.redis.serveData(ctx); err != nil {
 		return 0, err
 	}
@@ -152,7 +152,7 @@ const tempCopy = "copy-*.tmp"
 
 // makeRoom deletes old copies. It returns an error if there is no room for another
 // one, which may need that many bytes.
-func (c *copies) makeRoom(need int64) error {
+func (c *copySaver) makeRoom(need int64) error {
 	// Delete the incomplete copies of an agent that was killed.
 	if begun, err := filepath.Glob(filepath.Join(c.cfg.Dir, tempCopy)); err == nil {
 		for _, f := range begun {
@@ -170,14 +170,14 @@ func (c *copies) makeRoom(need int64) error {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
 			return err
-		case time.Since(st.ModTime()) > keptFor:
+		case time.Since(st.ModTime()) > copyRetention:
 			c.log.Warn("deleting an old copy", "file", f)
 			c.remove(f)
 		default:
 			n++
 		}
 	}
-	if n >= maxKept {
+	if n >= maxCopies {
 		return fmt.Errorf("%s already has %d copies; move or delete them", c.cfg.Dir, n)
 	}
 	var disk unix.Statfs_t
@@ -190,7 +190,7 @@ func (c *copies) makeRoom(need int64) error {
 	return nil
 }
 
-func (c *copies) remove(path string) {
+func (c *copySaver) remove(path string) {
 	if err := os.Remove(path); err != nil {
 		c.log.Warn("deleting an old copy failed", "err", err)
 	}

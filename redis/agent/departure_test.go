@@ -57,7 +57,7 @@ func (g *group) awaitRecords(after int64) (*node, failover.View) {
 	for _, n := range g.nodes {
 		n.until("its agent knows the append-only file", func() bool {
 			p := n.record()
-			return p.ReplID == v.Register.ReplID && !p.Old
+			return p.ReplID == v.Register.ReplID && !p.FileIsOutdated
 		})
 	}
 	return m, v

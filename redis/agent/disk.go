@@ -32,10 +32,10 @@ import (
 
 // The records in the agent's directory, besides those of package position.
 const (
-	floorFile     = "floor.json"
-	soundnessFile = "soundness.json"
-	copyFile      = "copy"
-	fencedFile    = "fenced"
+	floorFile         = "floor.json"
+	droppedWritesFile = "soundness.json"
+	copyFile          = "copy"
+	fencedFile        = "fenced"
 )
 
 // stalledNote is the note of a node whose agent waits for a disk.
@@ -43,21 +43,21 @@ const stalledNote = "its disk does not respond; check the disks of Redis and of 
 
 // markStall adds to s that the agent has waited too long for a disk. Any goroutine may call it.
 func (a *Agent) markStall(s *failover.Stat) {
-	reading := a.setup.fence.conf.Stalled() || a.state.appendOnly.disk.Stalled() || a.probe.saving.Stalled()
+	reading := a.setup.fence.conf.Stalled() || a.state.aof.disk.Stalled() || a.probe.saving.Stalled()
 	if reading || a.records.stalled() || a.rescue.copies.disk.Stalled() {
-		s.Stalled = true
+		s.DiskStalled = true
 		s.Note = cmp.Or(s.Note, stalledNote)
 	}
 }
 
-// records has the small files of an agent by their names. It implements position.Dir, and is
+// recordFiles has the small files of an agent by their names. It implements position.Dir, and is
 // safe for concurrent use.
-type records map[string]*stall.File
+type recordFiles map[string]*stall.File
 
 // openRecords reads the records in dir. An unreadable one counts as empty.
-func openRecords(dir string) records {
-	r := make(records)
-	for _, name := range []string{position.RecordFile, position.OriginFile, floorFile, soundnessFile, copyFile, fencedFile} {
+func openRecords(dir string) recordFiles {
+	r := make(recordFiles)
+	for _, name := range []string{position.RecordFile, position.OriginFile, floorFile, droppedWritesFile, copyFile, fencedFile} {
 		path := filepath.Join(dir, name)
 		data, _ := wholefile.Read(path)
 		write := writeFile
@@ -71,10 +71,10 @@ func openRecords(dir string) records {
 }
 
 // Load implements position.Dir.
-func (r records) Load(name string, v any) error { return json.Unmarshal(r[name].Stored(), v) }
+func (r recordFiles) Load(name string, v any) error { return json.Unmarshal(r[name].Stored(), v) }
 
 // Store implements position.Dir.
-func (r records) Store(name string, v any) error {
+func (r recordFiles) Store(name string, v any) error {
 	data, err := json.Marshal(v)
 	if err != nil {
 		return err
@@ -83,10 +83,10 @@ func (r records) Store(name string, v any) error {
 }
 
 // Pending implements position.Dir.
-func (r records) Pending(name string) bool { return r[name].Pending() }
+func (r recordFiles) Pending(name string) bool { return r[name].Pending() }
 
 // stalled reports whether the write of any record stalls.
-func (r records) stalled() bool {
+func (r recordFiles) stalled() bool {
 	for _, f := range r {
 		if f.Stalled() {
 			return true
@@ -96,7 +96,7 @@ func (r records) stalled() bool {
 }
 
 // wait waits until no record is being written.
-func (r records) wait() {
+func (r recordFiles) wait() {
 	for _, f := range r {
 		f.Wait()
 	}

@@ -59,14 +59,14 @@ func TestRecordIsWrittenInPlace(t *testing.T) {
 	}
 }
 
-// stallable lets a test stall the records of an agent.
-type stallable struct {
+// stallableRecords lets a test stall the records of an agent.
+type stallableRecords struct {
 	mu      sync.Mutex
 	stalled bool // only the test's goroutine uses it
 }
 
 // equip makes the next agents of n use the disk.
-func (d *stallable) equip(n *node) {
+func (d *stallableRecords) equip(n *node) {
 	n.started = func(a *Agent) {
 		for name, f := range openRecords(n.cfg.Dir) {
 			a.records[name] = stall.NewFile(f.Stored(), func(data []byte) error {
@@ -79,12 +79,12 @@ func (d *stallable) equip(n *node) {
 	}
 }
 
-func (d *stallable) stall() {
+func (d *stallableRecords) stall() {
 	d.mu.Lock()
 	d.stalled = true
 }
 
-func (d *stallable) resume() {
+func (d *stallableRecords) resume() {
 	if d.stalled {
 		d.stalled = false
 		d.mu.Unlock()
@@ -95,7 +95,7 @@ func (d *stallable) resume() {
 // when it hangs.
 func TestStalledDisk(t *testing.T) {
 	t.Parallel()
-	disks := map[string]*stallable{"n1": {}, "n2": {}}
+	disks := map[string]*stallableRecords{"n1": {}, "n2": {}}
 	g := newGroupWith(t, 2, nil, func(n *node) { disks[n.name].equip(n) }, "appendonly yes")
 	m, v := g.awaitRecords(0)
 	g.awaitReady(m)
@@ -105,7 +105,7 @@ func TestStalledDisk(t *testing.T) {
 		m.redis.Do("INCR", "n")
 		now := g.f.View()
 		n, _ := now.Node(m.name)
-		return n.Stat.Stalled && n.Stat.Note == stalledNote
+		return n.Stat.DiskStalled && n.Stat.Note == stalledNote
 	})
 	if now := g.f.View(); now.Epoch != v.Epoch {
 		t.Fatalf("the register has changed to %+v", now.Register)
@@ -122,7 +122,7 @@ func TestStalledDisk(t *testing.T) {
 // has ended.
 func TestGateWaitsForRecord(t *testing.T) {
 	t.Parallel()
-	var disk stallable
+	var disk stallableRecords
 	g := newGroupWith(t, 1, nil, disk.equip, "appendonly yes")
 	m, v := g.awaitRecords(0)
 	m.stop()
@@ -164,7 +164,7 @@ func TestCopyOnStalledDisk(t *testing.T) {
 			case "session":
 				must(st.Del(t.Context(), "/session/s"))
 			}
-			c := copies{env: &env{f: f}}
+			c := copySaver{env: &env{f: f}}
 			err = c.onDisk(ctx, &v, func() error {
 				time.Sleep(2 * stall.Limit)
 				return nil
@@ -184,7 +184,7 @@ func TestStalledConfiguration(t *testing.T) {
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	f := fenceCheck{state: &state{info: info{"config_file": path}}, warning: "the last one"}
+	f := bootFenceCheck{state: &observedState{info: info{"config_file": path}}, warning: "the last one"}
 	if why := f.check(t.Context(), &failover.View{}, true); why != "" || f.warning != "the last one" {
 		t.Errorf("check = %q, with the warning %q", why, f.warning)
 	}
@@ -201,7 +201,7 @@ func TestSlowConfigurationBeforeJoining(t *testing.T) {
 		t.Fatal(err)
 	}
 	time.AfterFunc(time.Second, func() { os.WriteFile(path, []byte("replicaof h 1"), 0o600) })
-	var f fenceCheck
+	var f bootFenceCheck
 	if c, _ := f.read(path, false); c.source != "h 1" {
 		t.Errorf("the configuration is %+v", c)
 	}
@@ -218,17 +218,17 @@ func TestFloorIsWrittenOnlyInOutage(t *testing.T) {
 		}
 		defer follower.Close()
 		file := stall.NewFile(nil, func([]byte) error { return nil })
-		f := openFloor(&env{f: follower, records: records{floorFile: file}})
+		f := openFloorKeeper(&env{f: follower, records: recordFiles{floorFile: file}})
 		go f.run(t.Context())
 		f.record()
-		f.raise(failover.Held{ReplID: "x", Offset: 7})
+		f.raise(failover.Position{ReplID: "x", Offset: 7})
 		time.Sleep(time.Minute)
 		if data := file.Stored(); data != nil {
 			t.Errorf("while the store responds, the file has %s", data)
 		}
 		st.Cut()
 		time.Sleep(time.Minute)
-		if got := openFloor(f.env).known.Offset; got != 7 {
+		if got := openFloorKeeper(f.env).known.Offset; got != 7 {
 			t.Errorf("in an outage, the file has the offset %d, want 7", got)
 		}
 	})

@@ -121,7 +121,7 @@ func TestEndedGateRejectsWrites(t *testing.T) {
 	m, _ := g.awaitMaster(0)
 	busy.Store(true)
 	m.redis.Do("CLIENT", "KILL", "TYPE", "replica")
-	m.until("Redis rejects writes", func() bool { return minReplicas(t, m.redis) == strconv.Itoa(shut) })
+	m.until("Redis rejects writes", func() bool { return minReplicas(t, m.redis) == strconv.Itoa(rejectAllWrites) })
 }
 
 // TestRequireWithoutGate checks that the size of a gate that has closed meanwhile does not
@@ -133,7 +133,7 @@ func TestRequireWithoutGate(t *testing.T) {
 	if err := k.require(t.Context(), 3); err != nil {
 		t.Fatal(err)
 	}
-	r.Until("it rejects writes", func() bool { return minReplicas(t, r) == strconv.Itoa(shut) })
+	r.Until("it rejects writes", func() bool { return minReplicas(t, r) == strconv.Itoa(rejectAllWrites) })
 }
 
 // TestShutWaits checks that a master steps down only after the request to reject writes.

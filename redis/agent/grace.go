@@ -12,7 +12,7 @@ import (
 	"github.com/doozer-store/doozer/redis/replica"
 )
 
-// grace keeps Redis from blaming the gate for its own stall.
+// lagExtender keeps Redis from blaming the gate for its own stall.
 //
 // After a slow command, Redis may count its replicas before it reads the acknowledgements
 // that have arrived meanwhile. They all seem late, and it rejects writes until the next
@@ -36,7 +36,7 @@ import (
 // DESIGN.md has the exception.
 //
 // BLPOP would not do in place of XREAD, since a pause of writes delays it without a limit.
-type grace struct {
+type lagExtender struct {
 	*env
 	conf  func() failover.Conf
 	valid func() bool
@@ -48,41 +48,41 @@ const (
 )
 
 // run sends rounds until ctx is done, which must mean that the gate is closed.
-func (g *grace) run(ctx context.Context) {
+func (le *lagExtender) run(ctx context.Context) {
 	pause := backoff.Backoff{Min: retryAfter, Max: graceRetryMax}
 	warned := false
 	for ctx.Err() == nil {
 		began := time.Now()
-		err := g.send(ctx)
+		err := le.send(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 		// Redis drops the rest of a round with its connection.
-		conf := g.conf()
-		err = errors.Join(err, g.redis.set(ctx, lagSetting, conf.GateLagS))
+		conf := le.conf()
+		err = errors.Join(err, le.redis.set(ctx, lagSetting, conf.GateLagS))
 		if errors.Is(err, replica.ErrRefused) && !warned {
 			warned = true
-			g.log.Warn("Redis may reject writes after a slow command; the agent needs the rights +xread %R~"+graceKey, "err", err)
+			le.log.Warn("Redis may reject writes after a slow command; the agent needs the rights +xread %R~"+graceKey, "err", err)
 		}
 		if time.Since(began) > graceRound {
 			pause.Reset()
 		}
-		g.rest(ctx, conf, pause.Fail())
+		le.rest(ctx, conf, pause.Fail())
 	}
 }
 
 // rest waits for d, or until the group's settings differ from conf.
-func (g *grace) rest(ctx context.Context, conf failover.Conf, d time.Duration) {
+func (le *lagExtender) rest(ctx context.Context, conf failover.Conf, d time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
-	for ctx.Err() == nil && g.conf() == conf {
+	for ctx.Err() == nil && le.conf() == conf {
 		_ = sleep.For(ctx, graceRound)
 	}
 }
 
 // send sends rounds on one connection while the gate is valid, and the group is not strict.
-func (g *grace) send(ctx context.Context) error {
-	c, err := replica.Open(ctx, g.redis.target)
+func (le *lagExtender) send(ctx context.Context) error {
+	c, err := replica.Open(ctx, le.redis.target)
 	if err != nil {
 		return err
 	}
@@ -90,8 +90,8 @@ func (g *grace) send(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	defer stop()
 
-	for sent := 1; g.valid(); sent++ {
-		conf := g.conf()
+	for sent := 1; le.valid(); sent++ {
+		conf := le.conf()
 		if conf.Strict {
 			return nil
 		}

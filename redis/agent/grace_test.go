@@ -73,7 +73,7 @@ func TestGraceFollowsSettings(t *testing.T) {
 // TestGraceRests checks that new settings end the pause of an agent that may not send rounds.
 func TestGraceRests(t *testing.T) {
 	t.Parallel()
-	g := &grace{conf: failover.DefaultConf}
+	g := &lagExtender{conf: failover.DefaultConf}
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	g.rest(ctx, failover.NewConf(5), time.Hour)
@@ -90,7 +90,7 @@ func TestGraceEnds(t *testing.T) {
 	r.Do("CLIENT", "PAUSE", 3_600_000, "WRITE")
 	running, hang := context.WithCancel(t.Context())
 	defer hang()
-	g := &grace{env: testEnv(t, replica.Target{Addr: r.Addr}), conf: failover.DefaultConf, valid: func() bool {
+	g := &lagExtender{env: testEnv(t, replica.Target{Addr: r.Addr}), conf: failover.DefaultConf, valid: func() bool {
 		if running.Err() != nil {
 			<-t.Context().Done()
 		}

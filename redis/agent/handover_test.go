@@ -28,16 +28,16 @@ func TestDeparture(t *testing.T) {
 	t.Parallel()
 	var d departure
 	now := time.Unix(100, 0)
-	if d.begun() || d.wants() || d.late(now) {
+	if d.begun() || d.wantsHandover() || d.overdue(now) {
 		t.Errorf("before it stops: %+v", d)
 	}
 	d.begin(now)
 	d.begin(now.Add(leaveLimit))
-	if !d.wants() || d.late(now.Add(leaveLimit)) || !d.late(now.Add(leaveLimit+1)) {
+	if !d.wantsHandover() || d.overdue(now.Add(leaveLimit)) || !d.overdue(now.Add(leaveLimit+1)) {
 		t.Errorf("after it stops: %+v", d)
 	}
 	d.failed = leaveTries
-	if d.wants() {
+	if d.wantsHandover() {
 		t.Errorf("after %d failed switches it still wants to hand over", d.failed)
 	}
 }

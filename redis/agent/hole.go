@@ -5,25 +5,25 @@ import (
 	"time"
 )
 
-// rewrite is the state of the attempts to replace an append-only file that has a position.Hole.
-type rewrite struct {
+// aofRewrite is the state of the attempts to replace an append-only file that has a position.Hole.
+type aofRewrite struct {
 	next    time.Time // the earliest time of the next attempt
 	refusal error     // Redis's reply to the last one
 }
 
-// mendHole makes Redis rewrite a file with a hole, once its disk has room for that.
-func (s *state) mendHole(ctx context.Context) {
+// rewriteAOFWithHole makes Redis rewrite a file with a hole, once its disk has room for that.
+func (s *observedState) rewriteAOFWithHole(ctx context.Context) {
 	in := s.info.forRecord()
 	busy := in.Failing || in.Rewriting
-	if !s.positions.HasHole(&s.own) {
-		s.rewrite = rewrite{}
+	if !s.positions.HasHole(&s.local) {
+		s.rewrite = aofRewrite{}
 		return
 	}
 	if busy || time.Now().Before(s.rewrite.next) {
 		return
 	}
 	s.rewrite.next = time.Now().Add(fileEvery)
-	if s.appendOnly.lacksRoom(ctx, min(in.Size, s.info.int("used_memory"))) {
+	if s.aof.lacksRoom(ctx, min(in.Size, s.info.int("used_memory"))) {
 		return
 	}
 	s.rewrite.refusal = s.redis.do(ctx, "BGREWRITEAOF")
@@ -34,10 +34,10 @@ func (s *state) mendHole(ctx context.Context) {
 }
 
 // holeWarning returns the warning of a server whose file has a hole, or "".
-func (s *state) holeWarning() string {
+func (s *observedState) holeWarning() string {
 	const damaged = "after a failed write, Redis can't start until it rewrites its append-only file; "
 	switch {
-	case s.own.Dead || !s.positions.HasHole(&s.own):
+	case s.local.Dead || !s.positions.HasHole(&s.local):
 		return ""
 	case s.rewrite.refusal != nil:
 		return damaged + "BGREWRITEAOF failed: " + s.rewrite.refusal.Error()

@@ -14,10 +14,10 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
-// hook runs the operator's command when the master changes. It runs one command at
+// changeHook runs the operator's command when the master changes. It runs one command at
 // a time. If the master changes several times while a command runs, only the last
 // change is reported.
-type hook struct {
+type changeHook struct {
 	*env
 	news chan struct{} // there is a change to report
 
@@ -27,10 +27,10 @@ type hook struct {
 	failed atomic.Bool // the last call has failed
 }
 
-func newHook(e *env) *hook { return &hook{env: e, news: make(chan struct{}, 1)} }
+func newChangeHook(e *env) *changeHook { return &changeHook{env: e, news: make(chan struct{}, 1)} }
 
 // notify is called with each view.
-func (h *hook) notify(v *failover.View) {
+func (h *changeHook) notify(v *failover.View) {
 	if len(h.cfg.OnChange) == 0 || v.Epoch == 0 {
 		return
 	}
@@ -42,7 +42,7 @@ func (h *hook) notify(v *failover.View) {
 	}
 }
 
-func (h *hook) run(ctx context.Context) {
+func (h *changeHook) run(ctx context.Context) {
 	for {
 		select {
 		case <-h.news:
@@ -55,7 +55,7 @@ func (h *hook) run(ctx context.Context) {
 	}
 }
 
-func (h *hook) call(ctx context.Context, v *failover.View) {
+func (h *changeHook) call(ctx context.Context, v *failover.View) {
 	ctx, cancel := context.WithTimeout(ctx, hookLimit)
 	defer cancel()
 	argv := h.cfg.OnChange
@@ -81,7 +81,7 @@ func (h *hook) call(ctx context.Context, v *failover.View) {
 }
 
 // warning returns a warning if the last call has failed, or "".
-func (h *hook) warning() string {
+func (h *changeHook) warning() string {
 	if h.failed.Load() {
 		return "the --on-change command has failed: see the agent's log; a restart of the agent runs it again"
 	}

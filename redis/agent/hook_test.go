@@ -14,7 +14,7 @@ import (
 // TestHookHasItsView checks that the hook has its own copy of the view, because the
 // loop changes its view while the command runs.
 func TestHookHasItsView(t *testing.T) {
-	h := newHook(&env{cfg: Config{OnChange: []string{"true"}}})
+	h := newChangeHook(&env{cfg: Config{OnChange: []string{"true"}}})
 	v := failover.View{Epoch: 1, Register: failover.Register{State: failover.Running, Node: "a"}}
 	h.notify(&v)
 	v.Register.Node = "b"
@@ -32,7 +32,7 @@ func TestHookStartsDaemon(t *testing.T) {
 		t.Fatal(err)
 	}
 	var log bytes.Buffer
-	h := newHook(&env{
+	h := newChangeHook(&env{
 		cfg: Config{OnChange: []string{"sh", "-c", `while [ -e "$0" ]; do sleep 0.1; done &`, alive}},
 		log: slog.New(slog.NewTextHandler(&log, nil)),
 	})

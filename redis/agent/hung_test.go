@@ -97,7 +97,7 @@ func TestHungLoneMaster(t *testing.T) {
 	m, v := g.awaitRecords(0)
 	m.redis.Do("SET", "a", strings.Repeat("x", 1000))
 	m.redis.Signal(syscall.SIGSTOP)
-	g.await("the floor includes the last write", func(v failover.View) bool { return v.Nodes[0].Held.Offset > 1000 })
+	g.await("the floor includes the last write", func(v failover.View) bool { return v.Nodes[0].Floor.Offset > 1000 })
 	m.redis.Kill()
 	m.redis.Run()
 	g.awaitMaster(v.Epoch)

@@ -14,16 +14,16 @@ const (
 	// consecutive failure, up to retryMax.
 	retryAfter = 50 * time.Millisecond
 	retryMax   = 32 * retryAfter
-	// tellAfter is the number of consecutive failures after which the agent
+	// publishErrorAfter is the number of consecutive failures after which the agent
 	// publishes the error.
-	tellAfter = 5
+	publishErrorAfter = 5
 	// shutLimit bounds an attempt to make a Redis reject writes, after the loss of
 	// a master or when a gate has closed.
 	shutLimit = time.Second
-	// keepOutFirst is the interval at which an agent looks for old masters without an
-	// agent. While there is one, the interval doubles up to keepOutMax.
-	keepOutFirst = 500 * time.Millisecond
-	keepOutMax   = 8 * time.Second
+	// oldMasterPollMin is the interval at which an agent looks for old masters without an
+	// agent. While there is one, the interval doubles up to oldMasterPollMax.
+	oldMasterPollMin = 500 * time.Millisecond
+	oldMasterPollMax = 8 * time.Second
 	// lagLimit bounds the queries that find out how far a replica is behind.
 	lagLimit = 500 * time.Millisecond
 	// lagPoll is the first pause before the offset of a replica that is behind is
@@ -57,10 +57,10 @@ const (
 	// slowFor is the time for which Redis still counts as slow afterwards. The other
 	// agents need it to withdraw their reports that the master does not answer.
 	slowFor = 3 * time.Second
-	// doomedEvery is the interval at which a master checks whether its writes are doomed.
-	// doomedPause is the length of one pause of such writes. It outlasts a late check.
-	doomedEvery = 200 * time.Millisecond
-	doomedPause = 600 * time.Millisecond
+	// pauseCheckEvery is the interval at which a master checks whether its writes are doomed.
+	// pauseLength is the length of one pause of such writes. It outlasts a late check.
+	pauseCheckEvery = 200 * time.Millisecond
+	pauseLength     = 600 * time.Millisecond
 	// stepDownPause is the pause of writes that begins when a master steps down. It outlasts closing
 	// the gate and writing the register, and also covers clients that come back too early.
 	stepDownPause = shutLimit + callLimit
@@ -69,12 +69,12 @@ const (
 	ackLagS = 1
 	// storeSilence is the time after which a master without replicas gives up on the store.
 	// With the second or two in which it notices the replicas, it loses less than 3 s of writes.
-	storeSilence = 2 * doomedEvery
+	storeSilence = 2 * pauseCheckEvery
 	// storeSilenceMax is the same for a store that has answered late. The master has noticed the
 	// replicas by then, so this too loses less than 3 s of writes.
 	storeSilenceMax = 2 * time.Second
-	// witnessLimit bounds one request to another node's Redis, with the time to connect.
-	witnessLimit = 1500 * time.Millisecond
+	// masterProbeLimit bounds one request to another node's Redis, with the time to connect.
+	masterProbeLimit = 1500 * time.Millisecond
 	// graceRound is the duration of one round of a grace, and graceRounds the number of
 	// rounds that wait in Redis. Together they must be shorter than Conf.GateBound. Slow
 	// commands in a row need three: the current round, the next, and a third in transit.
@@ -113,14 +113,14 @@ const (
 	saveTries = 3
 	// floorLimit bounds the publication of the floor, for which the loop waits.
 	floorLimit = time.Second
-	// maxKept is the maximum number of saved copies. With that many, the next copy
-	// fails, and so does the action that needs it. Copies older than keptFor are
+	// maxCopies is the maximum number of saved copies. With that many, the next copy
+	// fails, and so does the action that needs it. Copies older than copyRetention are
 	// deleted.
-	maxKept = 5
-	keptFor = 7 * 24 * time.Hour
-	// keepPause is the minimum time between attempts to save a copy. Each attempt
+	maxCopies     = 5
+	copyRetention = 7 * 24 * time.Hour
+	// copyPause is the minimum time between attempts to save a copy. Each attempt
 	// makes Redis start a child process.
-	keepPause = 30 * time.Second
+	copyPause = 30 * time.Second
 	// rewritePause is the minimum time between two rewrites of an append-only file with a
 	// hole. A rewrite that fills the disk makes writes fail again.
 	rewritePause = 10 * time.Minute
@@ -152,6 +152,6 @@ const (
 	syncDelayS = 1
 	// minMajor is the oldest supported major version of Redis.
 	minMajor = 7
-	// shut is a value of min-replicas-to-write that makes Redis reject all writes.
-	shut = 9999
+	// rejectAllWrites is a value of min-replicas-to-write that makes Redis reject all writes.
+	rejectAllWrites = 9999
 )

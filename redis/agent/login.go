@@ -46,7 +46,7 @@ func (l *loginCheck) check(ctx context.Context, c credentials) {
 	ctx, cancel := context.WithTimeout(ctx, loginLimit)
 	defer cancel()
 	// A connection of the reserve needs no password if it is older than the first one.
-	var chains certificates
+	var chains certChains
 	conn, err := replica.Open(ctx, replica.Target{Addr: l.cfg.Redis, TLS: chains.record(l.cfg.TLS), User: c.user, Password: c.password})
 	if err == nil {
 		defer conn.Close()
@@ -82,5 +82,5 @@ func (a *Agent) acceptsLogin(n failover.NodeView) bool {
 // refusesLogin reports whether err, an error of go-redis, stands for replica.ErrLogin.
 func refusesLogin(err error) bool {
 	reply, ok := errors.AsType[redis.Error](err)
-	return ok && errors.Is(replica.Refusal(reply.Error()), replica.ErrLogin)
+	return ok && errors.Is(replica.ErrorReply(reply.Error()), replica.ErrLogin)
 }

@@ -39,11 +39,11 @@ func TestEpochAge(t *testing.T) {
 // an error is news only once.
 func TestFailures(t *testing.T) {
 	t.Parallel()
-	var f failures
+	var f failureStreak
 	for i := range 20 {
 		pause, news := f.add(errors.New("x"))
 		limit := min(retryAfter<<i, retryMax)
-		if pause < limit/2 || pause > limit || news != (i == 0) || f.persist() != (i+1 >= tellAfter) {
+		if pause < limit/2 || pause > limit || news != (i == 0) || f.persist() != (i+1 >= publishErrorAfter) {
 			t.Errorf("failure %d: pause %v, news %t, persists %t", i+1, pause, news, f.persist())
 		}
 	}

@@ -119,11 +119,11 @@ func (g *group) awaitFloor(n *node) {
 	m.redis.Do("SET", "probe", "x")
 	n.until("the floor has risen", func() bool {
 		if n != m {
-			return position.Load[failover.Held](openRecords(n.cfg.Dir), floorFile).Offset >= at
+			return position.Load[failover.Position](openRecords(n.cfg.Dir), floorFile).Offset >= at
 		}
 		v := g.f.View()
 		its, _ := v.Node(m.name)
-		return its.Held.Offset >= at
+		return its.Floor.Offset >= at
 	})
 }
 

@@ -45,7 +45,7 @@ func TestOldMasterWithoutAgent(t *testing.T) {
 
 	old, _ := v.Node(m.name)
 	other := redistest.Start(t)
-	ours := mark{"c", old.Instance, "g"}.String()
+	ours := ownerMark{"c", old.Instance, "g"}.String()
 	for _, tt := range []struct {
 		name, mark string
 		follow     *redistest.Server
@@ -53,7 +53,7 @@ func TestOldMasterWithoutAgent(t *testing.T) {
 	}{
 		{"a master with another history", ours, nil, false},
 		{"a master with a copy of the data", "", next.redis, false},
-		{"the master of another group", mark{"c", old.Instance, "h"}.String(), next.redis, false},
+		{"the master of another group", ownerMark{"c", old.Instance, "h"}.String(), next.redis, false},
 		{"the old master", ours, next.redis, true},
 	} {
 		other.Do("CONFIG", "SET", markSetting, tt.mark)
@@ -83,7 +83,7 @@ func TestOldMasterWithoutAgent(t *testing.T) {
 
 	// An attempt to save the writes fails after it has promoted the server.
 	m.cfg.Step = func(act policy.Action) error {
-		if act.Kind == policy.Save && !m.agent.state.own.Master {
+		if act.Kind == policy.SaveUniqueData && !m.agent.state.local.Master {
 			m.redis.Try("REPLICAOF", "NO", "ONE")
 			m.agent.state.reread(t.Context(), &v)
 		}
@@ -91,7 +91,7 @@ func TestOldMasterWithoutAgent(t *testing.T) {
 	}
 	m.start()
 	g.awaitReplicas(next)
-	lost, err := os.ReadFile(filepath.Join(m.cfg.Dir, LostFile("g", v.Register.Election)))
+	lost, err := os.ReadFile(filepath.Join(m.cfg.Dir, SavedCommandsFile("g", v.Register.Election)))
 	if !strings.Contains(string(lost), "only") {
 		t.Errorf("the saved writes are %q, %v; want the last write of the old master", lost, err)
 	}
@@ -126,5 +126,5 @@ func TestAbandoned(t *testing.T) {
 func isOldMaster(ctx context.Context, by *node, r *redistest.Server, n *failover.NodeView) bool {
 	moved := *n
 	moved.Addr = r.Addr
-	return by.agent.old.keepOut(ctx, &moved)
+	return by.agent.fencer.fence(ctx, &moved)
 }

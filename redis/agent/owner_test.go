@@ -117,7 +117,7 @@ func TestOneGroupPerServer(t *testing.T) {
 }
 
 func TestMark(t *testing.T) {
-	m := mark{"0a", "ABC", "a_b.c-dUX_XU"}
+	m := ownerMark{"0a", "ABC", "a_b.c-dUX_XU"}
 	if got, ok := parseMark(m.String()); !ok || got != m {
 		t.Errorf("%s: %+v, %t", m, got, ok)
 	}

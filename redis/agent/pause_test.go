@@ -53,11 +53,11 @@ func TestStoreProbe(t *testing.T) {
 		p := storeProbe{env: e}
 		// silentFor returns for how much of the next ten seconds the store counts as silent.
 		silentFor := func() (d time.Duration) {
-			for range 10 * time.Second / doomedEvery {
+			for range 10 * time.Second / pauseCheckEvery {
 				if p.silent(t.Context()) {
-					d += doomedEvery
+					d += pauseCheckEvery
 				}
-				time.Sleep(doomedEvery)
+				time.Sleep(pauseCheckEvery)
 			}
 			return d
 		}
@@ -117,8 +117,8 @@ func TestOnlyReplicasOfTheGroupCount(t *testing.T) {
 			tt.change(&v.Nodes[2])
 		}
 		var p replicaProbe
-		p.anyRecent(v, replicas{addrs: strings.Fields(tt.before)})
-		now := replicas{addrs: strings.Fields(tt.recent + " " + tt.silent), recent: strings.Fields(tt.recent)}
+		p.anyRecent(v, replicaList{addrs: strings.Fields(tt.before)})
+		now := replicaList{addrs: strings.Fields(tt.recent + " " + tt.silent), recent: strings.Fields(tt.recent)}
 		if got := p.anyRecent(v, now); got != tt.want {
 			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
 		}

@@ -130,7 +130,7 @@ func TestFinalSizeIncludesBuffer(t *testing.T) {
 		"aof_buffer_length":     "2100",
 	}
 	r := newRecorder(t)
-	if err := r.Finish(ledBy("a"), &policy.Own{Master: true, Log: true, ReplID: "x"}, in.forRecord()); err != nil {
+	if err := r.Finish(ledBy("a"), &policy.RedisState{Master: true, AOFEnabled: true, ReplID: "x"}, in.forRecord()); err != nil {
 		t.Fatal(err)
 	}
 	if size := r.record().Size; size != 2150 {
@@ -220,7 +220,7 @@ func TestInfoOvertakesStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const lastWrite, lastPing = 100, 114
 		arrives := time.Now().Add(lagLimit / 2)
-		f := &floor{env: &env{}}
+		f := &floorKeeper{env: &env{}}
 		f.progress = func(string) (received, written int64) {
 			if time.Now().Before(arrives) {
 				return lastWrite, lastWrite
@@ -228,7 +228,7 @@ func TestInfoOvertakesStream(t *testing.T) {
 			return lastPing, lastWrite
 		}
 		v := failover.View{Register: failover.Register{State: failover.Running, ReplID: "a"}}
-		own := policy.Own{Master: true, Ending: true, GateOpen: true, ReplID: "a", Offset: lastPing}
+		own := policy.RedisState{Master: true, ShuttingDown: true, GateOpen: true, ReplID: "a", Offset: lastPing}
 		f.update(t.Context(), &v, &own, true)
 		if f.known.Offset != lastWrite {
 			t.Errorf("the floor after update is %d, want %d", f.known.Offset, lastWrite)

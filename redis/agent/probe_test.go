@@ -27,7 +27,7 @@ func TestSilentAfterScriptKill(t *testing.T) {
 	defer lis.Close()
 	conf := failover.DefaultConf()
 	conf.HangMs = 100
-	p := newProbe(replica.Target{Addr: lis.Addr().String()}, func() failover.Conf { return conf }, func() {}, slog.New(slog.DiscardHandler))
+	p := newLivenessProbe(replica.Target{Addr: lis.Addr().String()}, func() failover.Conf { return conf }, func() {}, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { p.run(ctx); close(done) }()
@@ -60,15 +60,15 @@ func TestStatusNote(t *testing.T) {
 	s := &policy.Situation{View: failover.View{Register: failover.Register{State: failover.Electing}}}
 	act := &policy.Action{Kind: policy.Idle, Why: "no bids"}
 	for _, tt := range []struct {
-		own  policy.Own
+		own  policy.RedisState
 		want string
 	}{
-		{policy.Own{Up: true}, "no bids"},
-		{policy.Own{Up: true, Loading: true}, "Redis is loading its data"},
-		{policy.Own{Dead: true}, "the Redis process has exited"},
-		{policy.Own{Dead: true, Killed: true}, killedWhy},
+		{policy.RedisState{Up: true}, "no bids"},
+		{policy.RedisState{Up: true, Loading: true}, "Redis is loading its data"},
+		{policy.RedisState{Dead: true}, "the Redis process has exited"},
+		{policy.RedisState{Dead: true, Killed: true}, killedWhy},
 	} {
-		a := &Agent{state: &state{own: tt.own}}
+		a := &Agent{state: &observedState{local: tt.own}}
 		if got := a.statusNote(s, act); got != tt.want {
 			t.Errorf("%+v: %q, want %q", tt.own, got, tt.want)
 		}
@@ -77,8 +77,8 @@ func TestStatusNote(t *testing.T) {
 
 func TestStatusNoteOfCopy(t *testing.T) {
 	t.Parallel()
-	a := &Agent{state: &state{own: policy.Own{Up: true}}}
-	if got := a.statusNote(&policy.Situation{}, &policy.Action{Kind: policy.Save}); !strings.Contains(got, "it is saving data") {
+	a := &Agent{state: &observedState{local: policy.RedisState{Up: true}}}
+	if got := a.statusNote(&policy.Situation{}, &policy.Action{Kind: policy.SaveUniqueData}); !strings.Contains(got, "it is saving data") {
 		t.Errorf("the note during a copy is %q", got)
 	}
 }
@@ -106,7 +106,7 @@ func TestKillOnce(t *testing.T) {
 	if why := k.obstacle(&p); why != "" {
 		t.Errorf("the next process: %q", why)
 	}
-	k.off = true
+	k.forbidden = true
 	if why := k.obstacle(&p); !strings.Contains(why, "--no-kill") {
 		t.Errorf("with --no-kill: %q", why)
 	}
@@ -139,7 +139,7 @@ func TestWatchdog(t *testing.T) {
 			percent := float64(min(seconds, tt.seconds)) * float64(time.Second) / 100
 			return cpuTime{time.Duration(tt.main * percent), time.Duration(tt.others * percent)}
 		}
-		var w watchdog
+		var w hangDetector
 		w.start(time.Unix(0, 0), after(0))
 		got := 0
 		for !w.hangs(time.Unix(int64(got), 0), after(got), 10*time.Second) {

@@ -27,11 +27,11 @@ type recorder struct {
 }
 
 // syncedRecords waits for each write, however slow the disk of the test is.
-type syncedRecords struct{ records }
+type syncedRecords struct{ recordFiles }
 
 func (r syncedRecords) Store(name string, v any) error {
 	defer r.wait()
-	return r.records.Store(name, v)
+	return r.recordFiles.Store(name, v)
 }
 
 func newRecorder(t *testing.T) *recorder {
@@ -47,17 +47,17 @@ func ledBy(name string) *failover.View {
 func TestStrayMaster(t *testing.T) {
 	for r, want := range map[failover.Register]bool{{Node: "a"}: false, {Node: "b", To: "a"}: false, {Node: "b"}: true} {
 		file := newRecorder(t)
-		for _, own := range []policy.Own{{Log: true, ReplID: "x", Link: "up"}, {Log: true, ReplID: "y", Master: true}} {
+		for _, own := range []policy.RedisState{{AOFEnabled: true, ReplID: "x", Link: "up"}, {AOFEnabled: true, ReplID: "y", Master: true}} {
 			if err := file.Update(&failover.View{Register: r}, &own, position.Info{}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if got := !file.record().Replica; got != want {
+		if got := !file.record().OnlyReplicated; got != want {
 			t.Errorf("with the register %s, the record shows a promotion: %t, want %t", r.Encode(), got, want)
 		}
-		byHand := policy.Own{Log: true, ReplID: "z", Master: true, Source: failover.SourceUncheckedFile}
+		byHand := policy.RedisState{AOFEnabled: true, ReplID: "z", Master: true, Source: failover.SourceUncheckedFile}
 		err := file.Update(&failover.View{Register: r}, &byHand, position.Info{Ungated: true})
-		if err != nil || file.record().Replica {
+		if err != nil || file.record().OnlyReplicated {
 			t.Errorf("with the register %s, an ungated master has the record %+v, %v", r.Encode(), file.record(), err)
 		}
 	}
@@ -66,7 +66,7 @@ func TestStrayMaster(t *testing.T) {
 func TestFinalPosition(t *testing.T) {
 	file := newRecorder(t)
 	record := func(base int64, final bool) {
-		own := policy.Own{RunID: "1", Master: true, Log: true, ReplID: "x", Ending: final}
+		own := policy.RedisState{RunID: "1", Master: true, AOFEnabled: true, ReplID: "x", ShuttingDown: final}
 		if err := file.Update(ledBy("a"), &own, position.Info{Size: 500, BaseSize: base}); err != nil {
 			t.Fatal(err)
 		}
@@ -80,14 +80,14 @@ func TestFinalPosition(t *testing.T) {
 	}
 	check := func(process string, keys, size int64, want string) {
 		t.Helper()
-		o := policy.Own{RunID: process, Source: failover.SourceUncheckedFile, Log: true, Keys: keys}
+		o := policy.RedisState{RunID: process, Source: failover.SourceUncheckedFile, AOFEnabled: true, Keys: keys}
 		file.Recall(&o, position.Info{Size: size, BaseSize: 88}, read)
 		b := file.Bid(ledBy("a"), &o)
 		cut := b.Source == failover.SourceCutFile
-		if cut && b.HeldID != "" {
+		if cut && b.RecordedReplID != "" {
 			t.Errorf("a shortened file has a position: %+v", b)
 		}
-		if got := fmt.Sprint(o.Final, o.Held, cut); got != want {
+		if got := fmt.Sprint(o.OrderlyStop, o.OnlyRecordedHistory, cut); got != want {
 			t.Errorf("with %d keys in %d bytes, Final, Held and cut are %s, want %s", keys, size, got, want)
 		}
 	}
@@ -119,30 +119,30 @@ func TestFinalSizeSurvivesRestart(t *testing.T) {
 	m.addExpiringKeys()
 	m.stop()
 	m.awaitExpiration()
-	g.await("the floor is final", func(v failover.View) bool { return v.Nodes[0].Held.Stopped != 0 })
+	g.await("the floor is final", func(v failover.View) bool { return v.Nodes[0].Floor.OrderlyStopEpoch != 0 })
 	e := testEnv(t, replica.Target{Addr: m.redis.Addr})
 	e.cfg = m.cfg
-	restart := func() *state {
+	restart := func() *observedState {
 		m.shutDown()
 		m.redis.Run()
 		e.records = openRecords(e.cfg.Dir)
 		t.Cleanup(e.records.wait)
-		s := newState(e)
+		s := newObservedState(e)
 		m.until("it has loaded its file", func() bool {
-			return s.reread(t.Context(), &failover.View{Conf: g.conf}) == nil && !s.own.Loading
+			return s.reread(t.Context(), &failover.View{Conf: g.conf}) == nil && !s.local.Loading
 		})
 		return s
 	}
-	if s := restart(); !s.own.Final {
+	if s := restart(); !s.local.OrderlyStop {
 		t.Errorf("the record %+v is not final for a file of %s bytes", m.record(), s.info["aof_current_size"])
 	}
-	file := appendOnly{env: e}
+	file := aofReader{env: e}
 	if size, ok := file.size(t.Context(), 1); ok {
 		t.Errorf("a file with another base file is measured: %d bytes", size)
 	}
 	m.redis.Master()
 	m.redis.Do("SET", "by hand", "1")
-	if restart().own.Final {
+	if restart().local.OrderlyStop {
 		t.Error("the record is final after a write")
 	}
 }
@@ -188,7 +188,7 @@ func TestRecordKeepsUpWithFloor(t *testing.T) {
 		{1300, "y", false, false},
 		{1400, "y", true, true},
 	} {
-		own := policy.Own{Master: true, Log: true, ReplID: step.history, Offset: step.ms, GateOpen: step.gateOpen}
+		own := policy.RedisState{Master: true, AOFEnabled: true, ReplID: step.history, Offset: step.ms, GateOpen: step.gateOpen}
 		if err := file.Update(v, &own, position.Info{At: time.UnixMilli(step.ms)}); err != nil {
 			t.Fatal(err)
 		}

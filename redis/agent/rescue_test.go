@@ -23,14 +23,14 @@ func TestFailedCopy(t *testing.T) {
 	r := redistest.Start(t)
 	r.Do("SET", "a", "1")
 	e := testEnv(t, replica.Target{Addr: r.Addr})
-	c := copies{env: e, state: newState(e)}
+	c := copySaver{env: e, state: newObservedState(e)}
 	v := &failover.View{Group: "g", Conf: failover.DefaultConf(), Register: failover.Register{Node: "m"}}
 	slow(&v.Conf)
 	if err := c.state.reread(t.Context(), v); err != nil {
 		t.Fatal(err)
 	}
-	for i := range maxKept {
-		if err := os.WriteFile(filepath.Join(e.cfg.Dir, KeptFile("other", int64(i))), nil, 0o600); err != nil {
+	for i := range maxCopies {
+		if err := os.WriteFile(filepath.Join(e.cfg.Dir, SavedCopyFile("other", int64(i))), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -41,7 +41,7 @@ func TestFailedCopy(t *testing.T) {
 	if again := c.save(t.Context(), v, 5); again == nil || again.Error() != c.why || time.Until(c.next) <= 0 {
 		t.Errorf("the next attempt: %v", again)
 	}
-	if _, err := os.Stat(filepath.Join(e.cfg.Dir, KeptFile("g", 5))); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(e.cfg.Dir, SavedCopyFile("g", 5))); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a file remains: %v", err)
 	}
 }
@@ -151,7 +151,7 @@ func TestExpirationsAreNoLostWrites(t *testing.T) {
 			if _, err := p.Exec(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			own := parseInfo(old.Do("INFO")).own()
+			own := parseInfo(old.Do("INFO")).redisState()
 			old.Do("CLIENT", "UNPAUSE")
 			old.Until("all have expired", func() bool {
 				return old.Info("expired_keys") != "0" && (noFieldTTL != nil || old.Do("DBSIZE")+old.Do("HLEN", "shared") == "11")
@@ -161,7 +161,7 @@ func TestExpirationsAreNoLostWrites(t *testing.T) {
 				old.Do("SADD", "ended", "session")
 			}
 
-			r := rescue{env: e, state: &state{own: own}}
+			r := rescuer{env: e, state: &observedState{local: own}}
 			lost, deleted, err := r.saveTail(t.Context(), &failover.View{Group: "g"}, &failover.Hist{ReplID: own.ReplID, Offset: own.Offset})
 			if err != nil || lost.Commands != writes || deleted.Commands == 0 {
 				t.Fatalf("lost %+v, deleted %+v, %v", lost, deleted, err)

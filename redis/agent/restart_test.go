@@ -218,7 +218,7 @@ func TestCopyIsRecordedBeforeWrites(t *testing.T) {
 	next.cfg.Step = func(act policy.Action) error {
 		if act.Kind == policy.Replicate {
 			hold()
-		} else if file := next.record(); act.Kind == policy.OpenGate && !file.Old {
+		} else if file := next.record(); act.Kind == policy.OpenGate && !file.FileIsOutdated {
 			t.Errorf("the gate opens, but the append-only file counts as current: %+v", file)
 		}
 		return nil

@@ -13,10 +13,10 @@ import (
 	"github.com/doozer-store/doozer/redis/replica"
 )
 
-// right is a permission that the agent's user needs, with a command that tests it.
+// aclRight is a permission that the agent's user needs, with a command that tests it.
 // The command has no effect, since its arguments are invalid. Redis checks
 // permissions before arguments.
-type right struct {
+type aclRight struct {
 	name string
 	try  []string
 }
@@ -24,8 +24,8 @@ type right struct {
 // rights returns all permissions. CLIENT UNPAUSE takes no arguments that could be
 // invalid, so it is queued by MULTI and never executed. It is not tested if the
 // user may not run MULTI.
-func rights() []right {
-	return []right{
+func rights() []aclRight {
+	return []aclRight{
 		{"ping", []string{"PING"}},
 		{"info", []string{"INFO", "server"}},
 		{"config|get", []string{"CONFIG", "GET", "none"}},
@@ -105,7 +105,7 @@ func (r *rightsCheck) check(ctx context.Context) {
 // lacksSync reports whether the target's user lacks the permission for SYNC although
 // replicas need it. Only replicas of a Valkey with dual-channel replication do.
 func lacksSync(ctx context.Context, t replica.Target) bool {
-	s := newServer(t)
+	s := newRedisClient(t)
 	defer s.close()
 	on, err := s.get(ctx, "dual-channel-replication-enabled")
 	return err == nil && on == "yes" && s.deniesSync(ctx)
@@ -114,8 +114,8 @@ func lacksSync(ctx context.Context, t replica.Target) bool {
 // deniesSync reports whether the user may not run SYNC. A server that permits SYNC
 // rejects it here, because the reply to PING is still pending. So the check starts
 // no copy.
-func (s *server) deniesSync(ctx context.Context) bool {
-	_, err := s.cl.Load().Pipelined(ctx, func(p redis.Pipeliner) error {
+func (rc *redisClient) deniesSync(ctx context.Context) bool {
+	_, err := rc.cl.Load().Pipelined(ctx, func(p redis.Pipeliner) error {
 		p.Ping(ctx)
 		p.Do(ctx, "SYNC")
 		return nil

@@ -52,7 +52,7 @@ func TestRegisterNamesForeignSession(t *testing.T) {
 func TestNodeNamesForeignSession(t *testing.T) {
 	for name, end := range map[string]func(context.Context, *env, failover.View) error{
 		"another agent": func(ctx context.Context, e *env, v failover.View) error {
-			c := challenges{env: e, stop: make(map[string]context.CancelFunc)}
+			c := sessionChallenger{env: e, stop: make(map[string]context.CancelFunc)}
 			c.update(ctx, &v, "")
 			e.wg.Wait()
 			return nil

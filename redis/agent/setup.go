@@ -14,32 +14,32 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/internal/sys/wait"
+	"github.com/doozer-store/doozer/internal/sys/rediserr"
 )
 
 // setup checks a Redis before it takes part, and configures it. Only the loop uses
 // it.
 type setup struct {
 	*env
-	state  *state
-	fence  fenceCheck
+	state  *observedState
+	fence  bootFenceCheck
 	rights rightsCheck
 	login  loginCheck
 
-	prepared   string      // run id of the process that was prepared
-	masterAuth credentials // last set as masterauth
-	taken      bool        // Redis belonged to another group when it was last checked
-	settings   info        // the settings of Redis that begin with replica-
+	preparedRunID string      // run id of the process that was prepared
+	masterAuth    credentials // last set as masterauth
+	taken         bool        // Redis belonged to another group when it was last checked
+	settings      info        // the settings of Redis that begin with replica-
 }
 
 // run prepares a new process, and checks from time to time that the configuration
 // is still valid. gated reports that the gate is open.
 func (s *setup) run(ctx context.Context, v *failover.View, gated bool) {
 	user, password := s.redis.target.Credentials()
-	s.login.check(ctx, credentials{s.state.own.RunID, user, password})
-	if s.prepared != s.state.own.RunID && !s.state.own.Loading {
+	s.login.check(ctx, credentials{s.state.local.RunID, user, password})
+	if s.preparedRunID != s.state.local.RunID && !s.state.local.Loading {
 		s.prepare(ctx, v, gated)
-	} else if time.Since(s.fence.readAt) >= fileEvery && !s.state.own.Loading {
+	} else if time.Since(s.fence.readAt) >= fileEvery && !s.state.local.Loading {
 		s.recheck(ctx, v)
 	}
 	if s.rights.missing != "" && time.Since(s.rights.at) >= rightsEvery {
@@ -53,9 +53,9 @@ func (s *setup) run(ctx context.Context, v *failover.View, gated bool) {
 // prepare checks a process, and sets it up. It stores any problem in the state. It
 // sets prepared if it need not run again for this process.
 func (s *setup) prepare(ctx context.Context, v *failover.View, gated bool) {
-	before, own := s.state.problem, &s.state.own
+	before, own := s.state.problem, &s.state.local
 	s.state.problem = ""
-	if s.prepared == "" {
+	if s.preparedRunID == "" {
 		// Check first, so that an unsuitable Redis is not changed.
 		mark, _ := s.redis.get(ctx, markSetting) // claim reads it again
 		owner := s.otherGroup(v, mark)
@@ -74,7 +74,7 @@ func (s *setup) prepare(ctx context.Context, v *failover.View, gated bool) {
 		return
 	}
 	if err := s.configure(ctx, v, gated); err != nil {
-		own.Problem = "setting up Redis failed: " + wait.Reason(err)
+		own.Problem = "setting up Redis failed: " + rediserr.Reason(err)
 		s.state.readAt = s.state.readAt.Add(-checkEvery)
 		return
 	}
@@ -82,18 +82,18 @@ func (s *setup) prepare(ctx context.Context, v *failover.View, gated bool) {
 	s.state.setProblem(why)
 	if why != "" {
 		s.log.Error("this Redis can't take part", "why", why)
-		if s.prepared != "" {
-			s.prepared = own.RunID
+		if s.preparedRunID != "" {
+			s.preparedRunID = own.RunID
 		}
 		return
 	}
-	if s.prepared == "" {
+	if s.preparedRunID == "" {
 		// Perhaps only the agent was restarted, not Redis.
 		if n, ok := v.Node(s.cfg.Name); ok {
 			s.state.setSynced(n.RunID)
 		}
 	}
-	s.prepared = own.RunID
+	s.preparedRunID = own.RunID
 }
 
 // priority returns the node's priority. It is 0 if Redis has replica-priority 0.
@@ -243,8 +243,8 @@ func (s *setup) startError() error {
 
 const markSetting = "cluster-announce-hostname"
 
-// mark identifies the agent that manages a Redis.
-type mark struct {
+// ownerMark identifies the agent that manages a Redis.
+type ownerMark struct {
 	cluster  string // id of the store's cluster, in hex
 	instance string
 	group    string
@@ -254,23 +254,23 @@ const markPrefix = "doozer"
 
 // String returns the mark as a host name, since Redis accepts nothing else. A host
 // name can't contain '_'.
-func (m mark) String() string {
+func (m ownerMark) String() string {
 	group := strings.NewReplacer("_", "U", "U", "XU", "X", "XX").Replace(m.group)
 	return strings.Join([]string{markPrefix, m.cluster, m.instance, group}, ".")
 }
 
 // parseMark returns false if text is not a mark.
-func parseMark(text string) (m mark, ok bool) {
+func parseMark(text string) (m ownerMark, ok bool) {
 	f := strings.SplitN(text, ".", 4)
 	if len(f) != 4 || f[0] != markPrefix {
 		return m, false
 	}
-	return mark{f[1], f[2], strings.NewReplacer("U", "_", "XU", "U", "XX", "X").Replace(f[3])}, true
+	return ownerMark{f[1], f[2], strings.NewReplacer("U", "_", "XU", "U", "XX", "X").Replace(f[3])}, true
 }
 
 // mark returns the mark of this agent.
-func (e *env) mark() mark {
-	m := mark{instance: e.instance, group: e.cfg.Group}
+func (e *env) mark() ownerMark {
+	m := ownerMark{instance: e.instance, group: e.cfg.Group}
 	if c, ok := e.cfg.Store.(interface{ ClusterID() []byte }); ok {
 		m.cluster = hex.EncodeToString(c.ClusterID())
 	}

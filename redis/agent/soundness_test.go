@@ -50,7 +50,7 @@ func TestSoundness(t *testing.T) {
 			maps.Copy(in, parseInfo(names.Replace(step)))
 			updateSoundness(dir, in)
 		}
-		if got := openSoundness(openRecords(dir)).now; got.Unsound != tt.unsound {
+		if got := openDroppedWriteDetector(openRecords(dir)).record; got.DroppedWrites != tt.unsound {
 			t.Errorf("%s: %+v", tt.name, got)
 		}
 	}
@@ -59,7 +59,7 @@ func TestSoundness(t *testing.T) {
 // updateSoundness passes an INFO to a new agent.
 func updateSoundness(dir string, in info) {
 	r := openRecords(dir)
-	openSoundness(r).update(in, false)
+	openDroppedWriteDetector(r).update(in, false)
 	r.wait()
 }
 
@@ -79,11 +79,11 @@ func TestInheritedErrors(t *testing.T) {
 		for n := range strings.FieldsSeq(tt.errors) {
 			updateSoundness(dir, parseInfo("run_id:first\nrole:slave\nunexpected_error_replies:"+n))
 		}
-		s := openSoundness(openRecords(dir))
+		s := openDroppedWriteDetector(openRecords(dir))
 		var stat failover.Stat
 		s.publish(&stat)
-		if (s.warning() != "") != tt.warning || (stat.Unsound != "") != tt.unsound || !stat.CountsErrors {
-			t.Errorf("%s: the record is %+v, and the state %+v", tt.errors, s.now, stat)
+		if (s.warning() != "") != tt.warning || (stat.DroppedWrites != "") != tt.unsound || !stat.CountsErrors {
+			t.Errorf("%s: the record is %+v, and the state %+v", tt.errors, s.record, stat)
 		}
 	}
 }
@@ -119,7 +119,7 @@ func (g *group) awaitUnsound(n *node, want bool) {
 		o.until("it knows whether "+n.name+" is sound", func() bool {
 			v := o.agent.f.View()
 			s, _ := v.Node(n.name)
-			return s.Stat.RunID == runID && s.Stat.Link == "up" && (s.Stat.Note == unsoundNote) == want
+			return s.Stat.RunID == runID && s.Stat.Link == "up" && (s.Stat.Note == droppedWritesNote) == want
 		})
 	}
 }
@@ -207,7 +207,7 @@ func TestHandOverChecksTheTarget(t *testing.T) {
 	master.Do("EVAL", "redis.call('SELECT', 1) return redis.call('SET', 'far', 1)", 0)
 	target.Until("it has dropped the write", func() bool { return target.Info("unexpected_error_replies") != "0" })
 	e := testEnv(t, replica.Target{Addr: master.Addr})
-	h := handover{env: e, state: newState(e)}
+	h := handover{env: e, state: newObservedState(e)}
 	to := e.redis.at(target.Addr)
 	defer to.close()
 	_, _, err := h.transfer(t.Context(), to, &failover.Stat{CountsErrors: true}, false)

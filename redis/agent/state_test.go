@@ -24,7 +24,7 @@ func TestBytesBeforeALinkFails(t *testing.T) {
 		}
 	}
 	for offset, want := range map[string]bool{"85": false, "1": true} {
-		c := fullCopy{file: stall.NewFile(nil, func([]byte) error { return nil })}
+		c := fullCopyTracker{file: stall.NewFile(nil, func([]byte) error { return nil })}
 		if got := c.incomplete(replica("down", offset, "9000"), replica("up", "85", "300")); got != want {
 			t.Errorf("with slave_repl_offset %s, incomplete is %t", offset, got)
 		}
@@ -47,20 +47,20 @@ func TestPartialCopy(t *testing.T) {
 				master.Do("SET", key, "1")
 			}
 			master.Do("CONFIG", "SET", "rdb-key-save-delay", "1000000") // in microseconds
-			a := newState(testEnv(t, replica.Target{Addr: r.Addr}))
+			a := newObservedState(testEnv(t, replica.Target{Addr: r.Addr}))
 			v := &failover.View{Conf: failover.DefaultConf()}
 			slow(&v.Conf)
-			look := func() policy.Own {
+			look := func() policy.RedisState {
 				if err := a.reread(t.Context(), v); err != nil {
 					t.Fatal(err)
 				}
-				return a.own
+				return a.local
 			}
 			if err := a.redis.replicaOf(t.Context(), master.Addr); err != nil {
 				t.Fatal(err)
 			}
 			r.Until("a copy has begun", func() bool { return look().Link == "sync" })
-			if !a.own.Partial {
+			if !a.local.CopyIncomplete {
 				t.Error("not partial during the copy")
 			}
 			if tt.whole {
@@ -73,8 +73,8 @@ func TestPartialCopy(t *testing.T) {
 			if err := a.redis.fence(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			if look().Partial == tt.whole {
-				t.Errorf("partial is %t", a.own.Partial)
+			if look().CopyIncomplete == tt.whole {
+				t.Errorf("partial is %t", a.local.CopyIncomplete)
 			}
 		})
 	}
@@ -98,18 +98,18 @@ func TestUnloadableCopy(t *testing.T) {
 	v.Nodes = []failover.NodeView{{Name: "m", Addr: lis.Addr().String(), Redis: "Redis 99.0.0"}}
 	slow(&v.Conf)
 	dir := t.TempDir()
-	open := func() *state {
+	open := func() *observedState {
 		e := testEnv(t, replica.Target{Addr: r.Addr})
 		e.records = openRecords(dir)
 		defer e.records.wait()
-		a := newState(e)
+		a := newObservedState(e)
 		if err := a.reread(t.Context(), v); err != nil {
 			t.Fatal(err)
 		}
 		return a
 	}
 	a := open()
-	if a.own.Partial {
+	if a.local.CopyIncomplete {
 		t.Error("partial before the copy")
 	}
 	if err := a.redis.replicaOf(t.Context(), lis.Addr().String()); err != nil {
@@ -119,7 +119,7 @@ func TestUnloadableCopy(t *testing.T) {
 		if err := a.reread(t.Context(), v); err != nil {
 			t.Fatal(err)
 		}
-		return a.own.Partial && a.own.Link == "down"
+		return a.local.CopyIncomplete && a.local.Link == "down"
 	})
 	if why := a.cannotLoad(v, &failover.Node{Redis: a.info.version()}); !strings.Contains(why, "can't load the data of m, which has Redis 99.0.0") {
 		t.Errorf("%q", why)
@@ -127,8 +127,8 @@ func TestUnloadableCopy(t *testing.T) {
 	if err := a.redis.fence(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if again := open(); !again.own.Partial {
-		t.Errorf("after a restart of the agent: %+v", again.own)
+	if again := open(); !again.local.CopyIncomplete {
+		t.Errorf("after a restart of the agent: %+v", again.local)
 	}
 }
 
@@ -214,11 +214,11 @@ func TestMemoryOfCopies(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := newRecorder(t)
 			for _, s := range steps {
-				own := policy.Own{RunID: s.run, ReplID: "r", Log: s.what != "the file is off", Master: s.source == "", Follows: s.source, Link: s.link}
+				own := policy.RedisState{RunID: s.run, ReplID: "r", AOFEnabled: s.what != "the file is off", Master: s.source == "", MasterAddr: s.source, Link: s.link}
 				if err := m.Update(ledBy("a"), &own, position.Info{Rewriting: s.writing, Received: s.received}); err != nil {
 					t.Fatal(err)
 				}
-				if file := m.record(); file.Old != s.old || s.old && file.RunID != s.run && file != (position.Record{Old: true}) {
+				if file := m.record(); file.FileIsOutdated != s.old || s.old && file.RunID != s.run && file != (position.Record{FileIsOutdated: true}) {
 					t.Errorf("%s: %+v", s.what, file)
 				}
 			}

@@ -32,7 +32,7 @@ func TestOffsetsDue(t *testing.T) {
 		{"a replica without a link", "done", failover.Running, failover.Stat{Role: "replica", Link: "down", At: later}, true},
 		{"a Redis that is down", "r", failover.Running, failover.Stat{Role: "down", At: later}, false},
 	} {
-		o := offsets{node: tt.self}
+		o := offsetSchedule{node: tt.self}
 		if tt.self == "done" {
 			o.masterRev = 5
 		}
@@ -87,7 +87,7 @@ func TestPublishedLag(t *testing.T) {
 	}
 	links[m.name].Heal()
 	o.until("its lag ends", func() bool { return stat().LagMs < 1000 })
-	if err := links[m.name].Gone(); err != nil {
+	if err := links[m.name].SetTargetDown(); err != nil {
 		t.Fatal(err)
 	}
 	links[m.name].Reset()
@@ -95,7 +95,7 @@ func TestPublishedLag(t *testing.T) {
 		s := stat()
 		return s.Link == "down" && s.LagMs > 2000 && strings.Contains(s.LinkWhy, "can't connect to the master")
 	})
-	if err := links[m.name].There(); err != nil {
+	if err := links[m.name].SetTargetUp(); err != nil {
 		t.Fatal(err)
 	}
 	o.until("the link is up again", func() bool { s := stat(); return s.Link == "up" && s.LinkWhy == "" })
@@ -150,7 +150,7 @@ func TestLagOfCopy(t *testing.T) {
 // master, and after the link has worked.
 func TestOutage(t *testing.T) {
 	t.Parallel()
-	var o outage
+	var o linkOutage
 	now := time.Now()
 	for i, tt := range []struct {
 		runID, master string

@@ -75,7 +75,7 @@ func TestStepDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer e.f.Close()
-	a := &Agent{env: e, state: newState(e), floor: openFloor(e)}
+	a := &Agent{env: e, state: newObservedState(e), floor: openFloorKeeper(e)}
 	a.gate = &gatekeeper{env: e, state: a.state}
 	a.floor.progress = a.gate.progress
 	v := e.f.View()
@@ -96,7 +96,7 @@ func TestClientsLeaveBeforeTheMasterIsAsked(t *testing.T) {
 	addr, commands := recordCommands(t, func(command string) string { return command })
 	a := &Agent{
 		env:   testEnv(t, replica.Target{Addr: addr}),
-		state: &state{info: info{"min_slaves_good_slaves": "0"}, own: policy.Own{Master: true}},
+		state: &observedState{info: info{"min_slaves_good_slaves": "0"}, local: policy.RedisState{Master: true}},
 	}
 	if err := a.checkMaster(t.Context(), &failover.View{Epoch: 7, Register: failover.Register{Addr: addr}}); err == nil {
 		t.Error("a server without a role counts as the master")
@@ -124,7 +124,7 @@ func TestClientsStayOnceTheMasterHasAnswered(t *testing.T) {
 	})
 	a := &Agent{
 		env:   testEnv(t, replica.Target{Addr: old}),
-		state: &state{info: info{"min_slaves_good_slaves": "0"}, own: policy.Own{Master: true}},
+		state: &observedState{info: info{"min_slaves_good_slaves": "0"}, local: policy.RedisState{Master: true}},
 	}
 	for _, epoch := range []int64{7, 7, 7, 8} {
 		if err := a.checkMaster(t.Context(), &failover.View{Epoch: epoch, Register: failover.Register{Addr: next, ReplID: "id"}}); err != nil {

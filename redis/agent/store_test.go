@@ -161,7 +161,7 @@ func TestSeenRev(t *testing.T) {
 	if first.SeenRev <= first.Epoch {
 		t.Errorf("after the election: %+v", first)
 	}
-	if err := m.agent.recordLoss(t.Context(), first.Epoch, failover.Lost{Commands: 1}, failover.Lost{}); err != nil {
+	if err := m.agent.recordLoss(t.Context(), first.Epoch, failover.DataLoss{Commands: 1}, failover.DataLoss{}); err != nil {
 		t.Fatal(err)
 	}
 	v = g.await("the loss is recorded", func(v failover.View) bool { return v.History[0].Rev > first.Rev })

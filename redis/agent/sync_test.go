@@ -17,7 +17,7 @@ func TestSyncRight(t *testing.T) {
 	r.Try("CONFIG", "SET", "dual-channel-replication-enabled", "yes") // fails unless it is Valkey
 	for user, want := range map[string]bool{"few": true, "all": false} {
 		target := replica.Target{Addr: r.Addr, User: user, Password: "x"}
-		s := newServer(target)
+		s := newRedisClient(target)
 		defer s.close()
 		if got := s.deniesSync(t.Context()); got != want {
 			t.Errorf("user %s: SYNC is denied: %v", user, got)

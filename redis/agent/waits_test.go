@@ -190,7 +190,7 @@ func TestFence(t *testing.T) {
 	s.Kill()
 	s.RunWith("--replicaof", "127.0.0.1 0")
 	e := testEnv(t, replica.Target{Addr: s.Addr})
-	a := fenceCheck{env: e, state: newState(e)}
+	a := bootFenceCheck{env: e, state: newObservedState(e)}
 	if err := a.state.reread(t.Context(), &failover.View{Conf: g.conf}); err != nil {
 		t.Fatal(err)
 	}
@@ -213,7 +213,7 @@ func TestFence(t *testing.T) {
 // settings change.
 func TestOldRedis(t *testing.T) {
 	t.Parallel()
-	s := setup{state: &state{info: info{"redis_version": "6.2.14"}}}
+	s := setup{state: &observedState{info: info{"redis_version": "6.2.14"}}}
 	s.state.setProblem(s.check(t.Context(), &failover.View{}))
 	if err := s.startError(); !errors.Is(err, ErrOldRedis) || !strings.Contains(err.Error(), "6.2.14") {
 		t.Error(err)

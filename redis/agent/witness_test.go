@@ -87,7 +87,7 @@ func TestStranger(t *testing.T) {
 	m.redis.Kill()
 	m.redis.Append("replicaof no one")
 	m.redis.Run()
-	o.until("it has seen the other process", func() bool { return o.agent.witness.saw(v.Epoch).occupant == policy.Stranger })
+	o.until("it has seen the other process", func() bool { return o.agent.masterProbe.result(v.Epoch).occupant == policy.OccupantOther })
 	o.until("it is fenced", func() bool { return o.redis.Info("master_port") == fencePort })
 }
 
@@ -131,7 +131,7 @@ func TestFailingLookups(t *testing.T) {
 		{"another server has its address", master.Addr, "other", "", true},
 		{"it has never answered", "", master.Info("run_id"), "", true},
 	} {
-		w := &witness{env: testEnv(t, replica.Target{}), resolved: map[string]string{name: tt.lastAt}}
+		w := &masterProbe{env: testEnv(t, replica.Target{}), resolved: map[string]string{name: tt.lastAt}}
 		w.cfg.Name = "b"
 		w.lookUp = func(_ context.Context, host string) ([]string, error) {
 			if host == tt.resolves {
@@ -159,13 +159,13 @@ func TestOccupant(t *testing.T) {
 		err      error
 		want     policy.Occupant
 	}{
-		{true, nil, policy.TheMaster},
-		{false, nil, policy.Stranger},
-		{false, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}, policy.Nobody},
-		{false, &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}, policy.TheMaster},
-		{false, replica.Refusal("WRONGPASS"), policy.TheMaster},
+		{true, nil, policy.OccupantMaster},
+		{false, nil, policy.OccupantOther},
+		{false, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}, policy.OccupantNone},
+		{false, &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}, policy.OccupantMaster},
+		{false, replica.ErrorReply("WRONGPASS"), policy.OccupantMaster},
 	} {
-		if got := occupant(policy.TheMaster, tt.isMaster, tt.err); got != tt.want {
+		if got := occupant(policy.OccupantMaster, tt.isMaster, tt.err); got != tt.want {
 			t.Errorf("%+v: got %d", tt, got)
 		}
 	}
@@ -204,12 +204,12 @@ func TestClientsLeaveStrandedMaster(t *testing.T) {
 	v := &failover.View{Epoch: 7, Register: failover.Register{State: failover.Running, Addr: gone}}
 	gated := info{"min_slaves_good_slaves": "0"}
 	for name, c := range map[string]struct {
-		state *state
+		state *observedState
 		leave bool
 	}{
-		"replica":          {&state{info: gated}, false},
-		"old master":       {&state{info: gated, own: policy.Own{Master: true}}, true},
-		"promoted by hand": {&state{own: policy.Own{Master: true}}, false},
+		"replica":          {&observedState{info: gated}, false},
+		"old master":       {&observedState{info: gated, local: policy.RedisState{Master: true}}, true},
+		"promoted by hand": {&observedState{local: policy.RedisState{Master: true}}, false},
 	} {
 		a := &Agent{env: testEnv(t, replica.Target{Addr: server.Addr}), state: c.state}
 		before := server.Do("CLIENT", "ID")

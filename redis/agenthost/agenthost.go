@@ -63,7 +63,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	var runners []*runner
+	var runners []*supervisor
 	for _, a := range cfg.Agents {
 		if a.Sentinel == "" {
 			a.Sentinel = announced(cfg.Sentinel, a.Announce)
@@ -71,8 +71,8 @@ func Run(ctx context.Context, cfg Config) error {
 		if a.Web == "" {
 			a.Web = announced(cfg.Web, a.Announce)
 		}
-		a.Patient = a.Patient || len(cfg.Agents) > 1
-		runners = append(runners, newRunner(a, cfg.Logger))
+		a.WaitForUsableRedis = a.WaitForUsableRedis || len(cfg.Agents) > 1
+		runners = append(runners, newSupervisor(a, cfg.Logger))
 	}
 	close, err := serve(&cfg, runners)
 	if err != nil {
@@ -105,7 +105,7 @@ func Run(ctx context.Context, cfg Config) error {
 
 // serve serves the ports until close is called, which waits for the servers to
 // stop.
-func serve(cfg *Config, runners []*runner) (close func(), err error) {
+func serve(cfg *Config, runners []*supervisor) (close func(), err error) {
 	var wg sync.WaitGroup
 	var stops []func() error
 	agentOf := func(group string) *agent.Agent {
@@ -126,7 +126,7 @@ func serve(cfg *Config, runners []*runner) (close func(), err error) {
 			}
 			groups = append(groups, g)
 		}
-		its := sentinel.Config{Groups: groups, Logger: cfg.Logger, Peers: peers(agentOf), MaxConns: cfg.MaxClients}
+		its := sentinel.Config{Groups: groups, Logger: cfg.Logger, Peers: promiseAnswerer(agentOf), MaxConns: cfg.MaxClients}
 		if cfg.Credentials != nil {
 			its.Auth = login(cfg.Credentials)
 			its.Verifier = newSharedLogin(cfg)
@@ -171,11 +171,11 @@ func serve(cfg *Config, runners []*runner) (close func(), err error) {
 	}, nil
 }
 
-// peers answers the requests of other agents at the Sentinel port. It returns the
+// promiseAnswerer answers the requests of other agents at the Sentinel port. It returns the
 // agent for a group's name, or nil.
-type peers func(group string) *agent.Agent
+type promiseAnswerer func(group string) *agent.Agent
 
-func (p peers) Answer(signature, request string) (response string, err error) {
+func (p promiseAnswerer) Answer(signature, request string) (response string, err error) {
 	return agent.AnswerPromise(p, signature, request)
 }
 
@@ -222,46 +222,46 @@ func await(ctx context.Context, log *slog.Logger, fn func() error) error {
 	}
 }
 
-// runner runs the agent of one group and replaces an agent that has stopped. It is
+// supervisor runs the agent of one group and replaces an agent that has stopped. It is
 // the failover.ViewSource of the ports, which are served even while there is no
 // agent.
-type runner struct {
+type supervisor struct {
 	cfg agent.Config
 	log *slog.Logger
 
-	mu      sync.Mutex // guards the fields below
-	a       *agent.Agent
-	absent  string          // why a is nil, unless the store is the cause
-	changed sleep.Broadcast // notified when the view changes, with the same or another agent
+	mu         sync.Mutex // guards the fields below
+	a          *agent.Agent
+	noAgentWhy string          // why a is nil, unless the store is the cause
+	changed    sleep.Broadcast // notified when the view changes, with the same or another agent
 }
 
-func newRunner(cfg agent.Config, log *slog.Logger) *runner {
-	return &runner{cfg: cfg, log: log.With("group", cfg.Group)}
+func newSupervisor(cfg agent.Config, log *slog.Logger) *supervisor {
+	return &supervisor{cfg: cfg, log: log.With("group", cfg.Group)}
 }
 
 // agent returns the current agent, or nil.
-func (s *runner) agent() *agent.Agent {
+func (s *supervisor) agent() *agent.Agent {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.a
 }
 
-func (s *runner) set(a *agent.Agent) {
+func (s *supervisor) set(a *agent.Agent) {
 	s.mu.Lock()
 	s.a = a
 	s.mu.Unlock()
 	s.changed.Notify()
 }
 
-func (s *runner) setAbsent(why string) {
+func (s *supervisor) setNoAgentWhy(why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.absent = why
+	s.noAgentWhy = why
 }
 
 // forward notifies s.changed after each change of the agent's view, until ctx is done.
 // changed is closed at the next change.
-func (s *runner) forward(ctx context.Context, a *agent.Agent, changed <-chan struct{}) {
+func (s *supervisor) forward(ctx context.Context, a *agent.Agent, changed <-chan struct{}) {
 	for {
 		select {
 		case <-changed:
@@ -274,19 +274,19 @@ func (s *runner) forward(ctx context.Context, a *agent.Agent, changed <-chan str
 }
 
 // View returns the agent's view. Without an agent, the view is not fresh.
-func (s *runner) View() failover.View {
+func (s *supervisor) View() failover.View {
 	if a := s.agent(); a != nil {
 		return a.View()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return failover.View{Group: s.cfg.Group, Conf: failover.DefaultConf(), StaleWhy: s.absent}
+	return failover.View{Group: s.cfg.Group, Conf: failover.DefaultConf(), StaleWhy: s.noAgentWhy}
 }
 
 // Changed returns a channel that is closed when the view changes.
-func (s *runner) Changed() <-chan struct{} { return s.changed.Next() }
+func (s *supervisor) Changed() <-chan struct{} { return s.changed.Next() }
 
-func (s *runner) lag() (bytes int64, age time.Duration, ok bool) {
+func (s *supervisor) lag() (bytes int64, age time.Duration, ok bool) {
 	if a := s.agent(); a != nil {
 		return a.Lag()
 	}
@@ -294,7 +294,7 @@ func (s *runner) lag() (bytes int64, age time.Duration, ok bool) {
 }
 
 // Switch implements sentinel.Switcher.
-func (s *runner) Switch(ctx context.Context) (wait func(context.Context) error, err error) {
+func (s *supervisor) Switch(ctx context.Context) (wait func(context.Context) error, err error) {
 	a := s.agent()
 	if a == nil {
 		return nil, errors.New("the agent is not running")
@@ -307,8 +307,8 @@ func (s *runner) Switch(ctx context.Context) (wait func(context.Context) error, 
 }
 
 // run opens an agent and runs it until it stops.
-func (s *runner) run(ctx context.Context) error {
-	defer s.setAbsent("the agent of group " + s.cfg.Group + " has stopped (see its log)")
+func (s *supervisor) run(ctx context.Context) error {
+	defer s.setNoAgentWhy("the agent of group " + s.cfg.Group + " has stopped (see its log)")
 	var a *agent.Agent
 	err := await(ctx, s.log, func() (err error) {
 		a, err = agent.Open(ctx, s.cfg)
@@ -316,7 +316,7 @@ func (s *runner) run(ctx context.Context) error {
 		if errors.Is(err, failover.ErrNoGroup) {
 			why = "group " + s.cfg.Group + " does not exist (check its name, or run 'doozer redis init')"
 		}
-		s.setAbsent(why)
+		s.setNoAgentWhy(why)
 		return err
 	})
 	if err != nil || a == nil {
@@ -335,7 +335,7 @@ func (s *runner) run(ctx context.Context) error {
 
 // keepRunning runs one agent after another until ctx is done. It returns
 // agent.ErrStoreReplaced if no agent can run before the store is opened again.
-func (s *runner) keepRunning(ctx context.Context) error {
+func (s *supervisor) keepRunning(ctx context.Context) error {
 	for ctx.Err() == nil {
 		err := s.run(ctx)
 		if errors.Is(err, agent.ErrStoreReplaced) {

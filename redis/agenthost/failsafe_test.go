@@ -49,7 +49,7 @@ func TestFailsafeWithoutWeb(t *testing.T) {
 					cfg.Credentials = func() (user, password string) { return "", "secret" }
 					its.SentinelTLS = &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{cert.Pair}}
 				}
-				its.Logger = slog.New(slog.NewTextHandler(writer(func(text string) {
+				its.Logger = slog.New(slog.NewTextHandler(lineWriter(func(text string) {
 					if strings.Contains(text, "session deadline passed") {
 						lost <- struct{}{}
 					}
@@ -105,10 +105,10 @@ func TestFailsafeWithoutWeb(t *testing.T) {
 	}
 }
 
-// writer calls itself with each line of a log.
-type writer func(string)
+// lineWriter calls itself with each line of a log.
+type lineWriter func(string)
 
-func (w writer) Write(b []byte) (int, error) {
+func (w lineWriter) Write(b []byte) (int, error) {
 	w(string(b))
 	return len(b), nil
 }

@@ -15,7 +15,7 @@ import (
 func TestChangedOutlivesAgent(t *testing.T) {
 	t.Parallel()
 	store := fakestore.New()
-	r := newRunner(config(t, store, "g", redistest.Start(t, redistest.Fence)), slog.New(slog.DiscardHandler))
+	r := newSupervisor(config(t, store, "g", redistest.Start(t, redistest.Fence)), slog.New(slog.DiscardHandler))
 	r.cfg.Store = store.Client()
 	for range 2 {
 		changed := r.Changed()

@@ -113,13 +113,13 @@ func NewServer(cfg Config) *http.Server {
 // Handler handles the paths in the package comment.
 func Handler(cfg Config) http.Handler {
 	mux := http.NewServeMux()
-	check := func(path string, test func(*state, limit) string) {
+	check := func(path string, test func(*checkState, lagLimit) string) {
 		mux.HandleFunc(path, func(w http.ResponseWriter, req *http.Request) { cfg.answer(w, req, test) })
 	}
-	check("/primary", (*state).primary)
-	check("/replica", (*state).replica)
-	check("/read", (*state).read)
-	check("/health", (*state).health)
+	check("/primary", (*checkState).primary)
+	check("/replica", (*checkState).replica)
+	check("/read", (*checkState).read)
+	check("/health", (*checkState).health)
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(&collector{&cfg})
 	gather := prometheus.Gatherers{registry}
@@ -131,7 +131,7 @@ func Handler(cfg Config) http.Handler {
 }
 
 // answer responds to one check. test returns why the check fails, or "".
-func (cfg *Config) answer(w http.ResponseWriter, req *http.Request, test func(*state, limit) string) {
+func (cfg *Config) answer(w http.ResponseWriter, req *http.Request, test func(*checkState, lagLimit) string) {
 	switch req.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions:
 	default:
@@ -171,8 +171,8 @@ func (cfg *Config) answer(w http.ResponseWriter, req *http.Request, test func(*s
 	}
 }
 
-// state is the state at the time of a request.
-type state struct {
+// checkState is the state at the time of a request.
+type checkState struct {
 	Answer
 	staleWhy     string // the reason if the view is not fresh
 	absentWhy    string // the reason if the node is not alive
@@ -182,9 +182,9 @@ type state struct {
 	unsound      bool
 }
 
-func (g *Group) state() *state {
+func (g *Group) state() *checkState {
 	v := g.Source.View()
-	s := &state{Answer: Answer{
+	s := &checkState{Answer: Answer{
 		Group: v.Group, Node: g.Self, LagBytes: -1, LagMs: -1,
 		State: string(v.Register.State), Epoch: v.Epoch, Paused: v.Conf.Paused, Fresh: v.Fresh,
 	}}
@@ -195,9 +195,9 @@ func (g *Group) state() *state {
 	s.Role = n.Stat.Role
 	s.Link = n.Stat.Link
 	s.alive = n.Alive
-	s.unsound = n.Stat.Unsound != ""
+	s.unsound = n.Stat.DroppedWrites != ""
 	s.loginRefused = n.Stat.LoginRefused
-	s.stalled = n.Stat.Stalled
+	s.stalled = n.Stat.DiskStalled
 	s.Redis = n.Addr
 	s.Offset = n.Stat.Offset
 	s.Gate = n.Stat.Gate
@@ -230,7 +230,7 @@ func (g *Group) state() *state {
 	return s
 }
 
-func (s *state) primary(limit) string {
+func (s *checkState) primary(lagLimit) string {
 	why := s.master()
 	if why == "" && s.Gate == "closed" {
 		return "this Redis rejects writes"
@@ -239,7 +239,7 @@ func (s *state) primary(limit) string {
 }
 
 // master is like primary, but also accepts a master that serves only reads.
-func (s *state) master() string {
+func (s *checkState) master() string {
 	switch {
 	case !s.Fresh:
 		return s.staleWhy
@@ -253,7 +253,7 @@ func (s *state) master() string {
 	return ""
 }
 
-func (s *state) replica(most limit) string {
+func (s *checkState) replica(most lagLimit) string {
 	switch {
 	case !s.Fresh:
 		return s.staleWhy
@@ -269,14 +269,14 @@ func (s *state) replica(most limit) string {
 	return most.exceeded(s)
 }
 
-func (s *state) read(most limit) string {
+func (s *checkState) read(most lagLimit) string {
 	if s.master() == "" {
 		return ""
 	}
 	return s.replica(most)
 }
 
-func (s *state) health(limit) string {
+func (s *checkState) health(lagLimit) string {
 	switch {
 	case !s.Fresh:
 		return s.staleWhy
@@ -292,8 +292,8 @@ func (s *state) health(limit) string {
 	return ""
 }
 
-// limit is the maximum lag of a replica. The zero value means no limit.
-type limit struct {
+// lagLimit is the maximum lag of a replica. The zero value means no limit.
+type lagLimit struct {
 	given bool
 	bytes int64 // -1 if the limit is a time
 	age   time.Duration
@@ -306,9 +306,9 @@ var units = []struct {
 
 // parseLimit parses LIMIT. A number without a unit is in bytes. Units of bytes are
 // powers of 1024, as in redis.conf.
-func parseLimit(s string) (limit, error) {
+func parseLimit(s string) (lagLimit, error) {
 	if s == "" {
-		return limit{}, nil
+		return lagLimit{}, nil
 	}
 	for _, u := range units {
 		digits, ok := strings.CutSuffix(strings.ToLower(s), u.suffix)
@@ -317,18 +317,18 @@ func parseLimit(s string) (limit, error) {
 		}
 		n, err := strconv.ParseInt(digits, 10, 64)
 		if err == nil && n >= 0 && n <= (1<<62)/u.factor {
-			return limit{given: true, bytes: n * u.factor}, nil
+			return lagLimit{given: true, bytes: n * u.factor}, nil
 		}
 	}
 	if d, err := time.ParseDuration(s); err == nil && d >= 0 {
-		return limit{given: true, bytes: -1, age: d}, nil
+		return lagLimit{given: true, bytes: -1, age: d}, nil
 	}
-	return limit{}, fmt.Errorf("lag=%.40q is not valid; use bytes (1000, 10kB, 5MB, 1GB) or a time (500ms, 2s)", s)
+	return lagLimit{}, fmt.Errorf("lag=%.40q is not valid; use bytes (1000, 10kB, 5MB, 1GB) or a time (500ms, 2s)", s)
 }
 
 // exceeded explains why the lag is too large. It returns "" if the lag is within
 // the limit.
-func (l limit) exceeded(s *state) string {
+func (l lagLimit) exceeded(s *checkState) string {
 	switch {
 	case !l.given:
 		return ""

@@ -75,7 +75,7 @@ func TestChecks(t *testing.T) {
 		{"a replica", both(), "n2", replica},
 		{"the master, stale", stale, "n1", ""},
 		{"a replica, stale", stale, "n2", ""},
-		{"a master whose disk stalls", both(func(v *failover.View) { v.Nodes[0].Stat.Stalled = true }), "n1", "/primary /read"},
+		{"a master whose disk stalls", both(func(v *failover.View) { v.Nodes[0].Stat.DiskStalled = true }), "n1", "/primary /read"},
 		{"the old master in an election", electing, "n1", "/health"},
 		{"a replica in an election", electing, "n2", timely},
 		{"the master during a switch", switching, "n1", "/primary /read /health"},
@@ -85,7 +85,7 @@ func TestChecks(t *testing.T) {
 		{"a replica without a link", unlinked, "n2", "/health"},
 		{"a replica that is behind", behind, "n2", "/replica /replica?lag=2000 /replica?lag=1s /read /health"},
 		{"a replica that is further behind", both(behind, func(v *failover.View) { v.Nodes[0].Stat.Offset++ }), "n2", "/replica /replica?lag=1s /read /health"},
-		{"a replica that has dropped writes", both(func(v *failover.View) { v.Nodes[1].Stat.Unsound = "dropped" }), "n2", "/health"},
+		{"a replica that has dropped writes", both(func(v *failover.View) { v.Nodes[1].Stat.DroppedWrites = "dropped" }), "n2", "/health"},
 		{"a node that is not in the view", both(), "n9", ""},
 	}
 	checks := []string{"/primary", "/replica", "/replica?lag=2000", "/replica?lag=1s", "/replica?lag=600ms", "/read", "/health"}
@@ -154,7 +154,7 @@ func TestAnswer(t *testing.T) {
 }
 
 func TestLimits(t *testing.T) {
-	for s, want := range map[string]limit{
+	for s, want := range map[string]lagLimit{
 		"": {}, "0": {true, 0, 0}, "1000": {true, 1000, 0}, "10kB": {true, 10240, 0}, "5MB": {true, 5 << 20, 0}, "1gib": {true, 1 << 30, 0},
 		"7b": {true, 7, 0}, "500ms": {true, -1, 500 * time.Millisecond}, "2s": {true, -1, 2 * time.Second}, "1m": {true, -1, time.Minute},
 	} {

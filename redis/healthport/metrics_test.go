@@ -25,10 +25,10 @@ func TestLossAndFailsafeMetrics(t *testing.T) {
 		{"a dead agent", func(v *failover.View) { v.Nodes[1].Alive = false }, "failsafe_effective=0 history_losses=0"},
 		{"no promise", func(v *failover.View) { v.Nodes[0].Stat.NoFailsafe = true }, "failsafe_effective=0 history_losses=0"},
 		{"deletions", func(v *failover.View) {
-			v.History = []failover.Hist{{Deletions: map[string]failover.Lost{"n2": {Commands: 9}}}}
+			v.History = []failover.Hist{{Deletions: map[string]failover.DataLoss{"n2": {Commands: 9}}}}
 		}, "failsafe_effective=1 history_losses=0"},
 		{"losses", func(v *failover.View) {
-			v.History = []failover.Hist{{Lost: map[string]failover.Lost{"n2": {Bytes: 9}}}, {}, {AcceptedLoss: true}}
+			v.History = []failover.Hist{{Lost: map[string]failover.DataLoss{"n2": {Bytes: 9}}}, {}, {AcceptedLoss: true}}
 		}, "failsafe_effective=1 history_losses=2"},
 	} {
 		src := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")

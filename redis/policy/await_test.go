@@ -40,18 +40,18 @@ func TestBidTime(t *testing.T) {
 		{"the gate was behind", ends(99, healthy), long},
 		{"c has it, but can't save", ends(100, func(c *Bid) { c.CantSave = true }), long},
 		{"c has it, but has dropped writes", ends(100, func(c *Bid) { dropWrites(c) }), long},
-		{"c has all of an orderly stop", func(v *View, _ *NodeView, _ *Bid) { v.Register.Orderly = true }, short},
+		{"c has all of an orderly stop", func(v *View, _ *NodeView, _ *Bid) { v.Register.OrderlyStop = true }, short},
 		{"c is an empty cache", func(v *View, _ *NodeView, c *Bid) {
 			v.Conf.RestartWaitMs = 0
 			*c = Bid{Node: "c", ReplID: "new", Priority: 100, Source: SourceRDB}
 		}, long},
 		{"c follows b, which was promoted by hand", func(_ *View, b *NodeView, c *Bid) {
 			b.Priority = 0
-			c.ReplID, c.ReplID2, c.Second = "q", "r", 91
+			c.ReplID, c.ReplID2, c.SecondReplOffset = "q", "r", 91
 		}, long},
 	} {
 		v := &View{Epoch: 7, Conf: conf, HasConf: true, Register: Register{State: Electing, Prev: "a", ReplID: "r"}}
-		v.Bids = []Bid{{Node: "c", ReplID: "r", Offset: 100, Second: -1, Priority: 100, Live: true, Keys: 3}}
+		v.Bids = []Bid{{Node: "c", ReplID: "r", Offset: 100, SecondReplOffset: -1, Priority: 100, DataInMemory: true, Keys: 3}}
 		for _, name := range []string{"a", "b", "c"} {
 			n := NodeView{Name: name, Priority: 100, Stat: Stat{Role: RoleReplica, Link: "up"}, Alive: name != "a"}
 			v.Nodes = append(v.Nodes, n)
@@ -70,7 +70,7 @@ const refused = "Redis refuses the agent's password"
 
 func TestFirstElectionAdvisesLate(t *testing.T) {
 	v := &View{Epoch: 7, Conf: NewConf(2), HasConf: true, Register: Register{State: Electing}}
-	v.Bids = []Bid{{Node: "a", ReplID: "r", Second: -1, Priority: 100}}
+	v.Bids = []Bid{{Node: "a", ReplID: "r", SecondReplOffset: -1, Priority: 100}}
 	for _, name := range []string{"a", "b"} {
 		v.Nodes = append(v.Nodes, NodeView{Name: name, Priority: 100, Stat: Stat{Role: RoleDown}, Alive: true})
 	}

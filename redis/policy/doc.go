@@ -7,7 +7,7 @@
 // Otherwise there is no master until an operator chooses one. The proof is a position
 // in the replication history, so it needs no clocks that agree: the master's agent
 // publishes where its Redis was some seconds ago, and where it ends in an orderly
-// stop (failover.Held). After a restore of the store, that position and the register may be
+// stop (failover.Position). After a restore of the store, that position and the register may be
 // outdated, so all servers must agree instead.
 //
 // A restarted server is not elected while another one may have more data.

@@ -19,7 +19,7 @@ func TestElect(t *testing.T) {
 	}{
 		{"more of the history", func(*View, *Bid, *Bid) {}, "b"},
 		{"the other one has more", func(_ *View, _, c *Bid) { c.Offset = 110 }, "c"},
-		{"part of a copy", func(_ *View, b, _ *Bid) { b.Partial = true }, "c"},
+		{"part of a copy", func(_ *View, b, _ *Bid) { b.CopyIncomplete = true }, "c"},
 		{"priority 0", func(_ *View, b, _ *Bid) { b.Priority = 0 }, "c"},
 		{"another history", func(_ *View, b, _ *Bid) { b.ReplID = "other" }, "c"},
 		{"less than the master started with", func(_ *View, b, c *Bid) {
@@ -27,8 +27,8 @@ func TestElect(t *testing.T) {
 			c.Offset = 30
 		}, ""},
 		{"only parts of copies", func(_ *View, b, c *Bid) {
-			b.Partial = true
-			c.Partial = true
+			b.CopyIncomplete = true
+			c.CopyIncomplete = true
 		}, ""},
 		{"a newer version of Redis", func(v *View, b, c *Bid) {
 			v.Nodes[0].Redis = "Redis 7.0.15"
@@ -46,20 +46,20 @@ func TestElect(t *testing.T) {
 			v.Nodes[2].Redis = "Redis 7.0.15"
 			c.Offset = 100
 		}, "b"},
-		{"it has reached the floor", func(v *View, _, _ *Bid) { v.Nodes[0].Held = Held{ReplID: "r", Offset: 100} }, "b"},
-		{"below the floor", func(v *View, _, _ *Bid) { v.Nodes[0].Held = Held{ReplID: "r", Offset: 101} }, ""},
-		{"below a floor from a promise", func(v *View, _, _ *Bid) { v.Nodes[2].Held = Held{ReplID: "r", Offset: 101} }, ""},
-		{"the floor of another master", func(v *View, _, _ *Bid) { v.Nodes[0].Held = Held{ReplID: "q", Offset: 101} }, "b"},
+		{"it has reached the floor", func(v *View, _, _ *Bid) { v.Nodes[0].Floor = Position{ReplID: "r", Offset: 100} }, "b"},
+		{"below the floor", func(v *View, _, _ *Bid) { v.Nodes[0].Floor = Position{ReplID: "r", Offset: 101} }, ""},
+		{"below a floor from a promise", func(v *View, _, _ *Bid) { v.Nodes[2].Floor = Position{ReplID: "r", Offset: 101} }, ""},
+		{"the floor of another master", func(v *View, _, _ *Bid) { v.Nodes[0].Floor = Position{ReplID: "q", Offset: 101} }, "b"},
 		{"promoted by hand", func(_ *View, _, c *Bid) {
 			c.ReplID = "q"
 			c.ReplID2 = "r"
-			c.Second = 101
+			c.SecondReplOffset = 101
 			c.Offset = 200
 		}, "c"},
 		{"promoted by hand with less", func(_ *View, _, c *Bid) {
 			c.ReplID = "q"
 			c.ReplID2 = "r"
-			c.Second = 91
+			c.SecondReplOffset = 91
 			c.Offset = 200
 		}, ""},
 		{"it can't save, but has more", func(_ *View, b, _ *Bid) { b.CantSave = true }, "b"},
@@ -71,7 +71,7 @@ func TestElect(t *testing.T) {
 		{"both have dropped writes", func(_ *View, b, c *Bid) { dropWrites(b, c) }, "b"},
 		{"the sound one is below the floor", func(v *View, b, _ *Bid) {
 			dropWrites(b)
-			v.Nodes[0].Held = Held{ReplID: "r", Offset: 100}
+			v.Nodes[0].Floor = Position{ReplID: "r", Offset: 100}
 		}, "b"},
 		{"unsound with priority 0", func(v *View, b, c *Bid) {
 			dropWrites(b, c)
@@ -114,7 +114,7 @@ func TestElect(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bid := func(name string, offset int64) Bid {
-				return Bid{Node: name, Session: "s" + name, RunID: "r" + name, ReplID: "r", Offset: offset, Second: -1, Priority: 100, Live: true, Keys: 10}
+				return Bid{Node: name, Session: "s" + name, RunID: "r" + name, ReplID: "r", Offset: offset, SecondReplOffset: -1, Priority: 100, DataInMemory: true, Keys: 10}
 			}
 			v := &View{
 				Epoch:    7,
@@ -143,7 +143,7 @@ func TestElect(t *testing.T) {
 // dropWrites turns bids into those of unsound servers.
 func dropWrites(bids ...*Bid) {
 	for _, b := range bids {
-		b.Unsound = true
+		b.DroppedWrites = true
 		b.Priority = 0
 	}
 }
@@ -152,7 +152,7 @@ func dropWrites(bids ...*Bid) {
 func restart(bids ...*Bid) {
 	for _, b := range bids {
 		b.Source = SourceRDB
-		b.Live = false
+		b.DataInMemory = false
 	}
 }
 
@@ -172,7 +172,7 @@ func TestOlder(t *testing.T) {
 		{"", "Redis 8.0.1", false},
 		{"Redis 7.0.15", "Redis x", false},
 	} {
-		if got := Older(&Node{Redis: tt.a}, &Node{Redis: tt.b}); got != tt.want {
+		if got := HasOlderVersion(&Node{Redis: tt.a}, &Node{Redis: tt.b}); got != tt.want {
 			t.Errorf("%q older than %q: %t", tt.a, tt.b, got)
 		}
 	}
@@ -183,7 +183,7 @@ func TestOlder(t *testing.T) {
 func TestFirstElection(t *testing.T) {
 	const different = "hold different data"
 	bid := func(node, replID string, offset int64, replID2 string, second int64) Bid {
-		return Bid{Node: node, Session: "s" + node, ReplID: replID, Offset: offset, ReplID2: replID2, Second: second, Priority: 100, Keys: 10}
+		return Bid{Node: node, Session: "s" + node, ReplID: replID, Offset: offset, ReplID2: replID2, SecondReplOffset: second, Priority: 100, Keys: 10}
 	}
 	empty := func(b Bid) Bid { b.Keys = 0; return b }
 	never := func(b Bid) Bid { b.Priority = 0; return b }
@@ -233,23 +233,23 @@ func TestElectionAfterRestore(t *testing.T) {
 			a.Offset = 51
 		}, "hold different data"},
 		{"one is missing", func(_, _, c *Bid) { c.Session = "old" }, "waiting for the data of c"},
-		{"one was restarted", func(_, _, c *Bid) { c.Live = false }, "c was restarted"},
+		{"one was restarted", func(_, _, c *Bid) { c.DataInMemory = false }, "c was restarted"},
 		{"the master joined after the backup", func(_, b, _ *Bid) { b.Master = false }, "no server is a master"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var bids []Bid
 			for _, name := range []string{"a", "b", "c"} {
 				bids = append(bids, Bid{
-					Node:     name,
-					Session:  "s" + name,
-					ReplID:   "r",
-					Offset:   100,
-					ReplID2:  "q",
-					Second:   51,
-					Priority: 100,
-					Keys:     10,
-					Live:     true,
-					Master:   name == "b",
+					Node:             name,
+					Session:          "s" + name,
+					ReplID:           "r",
+					Offset:           100,
+					ReplID2:          "q",
+					SecondReplOffset: 51,
+					Priority:         100,
+					Keys:             10,
+					DataInMemory:     true,
+					Master:           name == "b",
 				})
 			}
 			tt.change(&bids[0], &bids[1], &bids[2])

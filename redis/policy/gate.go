@@ -19,15 +19,15 @@ const UnknownHost = "?"
 // needs. It is also the master's min-replicas-to-write. So real replicas alone never permit a
 // write, even if the absent servers of the group return.
 func GateSize(v *failover.View, replicas []string) int {
-	return max(v.Conf.Gate(), len(v.Nodes)+len(Outside(v, replicas)), len(replicas)+1)
+	return max(v.Conf.Gate(), len(v.Nodes)+len(OutsideReplicas(v, replicas)), len(replicas)+1)
 }
 
-// Outside returns those replicas of the master that are not servers of the group.
+// OutsideReplicas returns those replicas of the master that are not servers of the group.
 //
 // The master may see a server under another host than it announces, as with host names. Such a
 // server is recognized by its port. If more replicas have that port than the group explains,
 // their host is UnknownHost.
-func Outside(v *failover.View, replicas []string) (outside []string) {
+func OutsideReplicas(v *failover.View, replicas []string) (outside []string) {
 	unknown := make(map[string][]string) // by port
 	for _, addr := range slices.Compact(slices.Sorted(slices.Values(replicas))) {
 		if !slices.ContainsFunc(v.Nodes, func(n failover.NodeView) bool { return n.Addr == addr }) {
@@ -62,7 +62,7 @@ func AnyInGroup(v *failover.View, some, all []string) bool {
 	linked.Nodes = slices.DeleteFunc(slices.Clone(v.Nodes), func(n failover.NodeView) bool {
 		return !slices.Contains(all, n.Addr) && (!n.Alive || n.Stat.Link != "up")
 	})
-	outside := Outside(&linked, all)
+	outside := OutsideReplicas(&linked, all)
 	for _, addr := range slices.Compact(slices.Sorted(slices.Values(some))) {
 		if slices.ContainsFunc(v.Nodes, func(n failover.NodeView) bool { return n.Addr == addr }) {
 			return true

@@ -26,7 +26,7 @@ func TestGateSize(t *testing.T) {
 		{"the same with a backup", "x:1 y:1 z:1", "?:1", 4},
 	} {
 		replicas := strings.Fields(tt.replicas)
-		outside := strings.Join(Outside(&v, replicas), " ")
+		outside := strings.Join(OutsideReplicas(&v, replicas), " ")
 		if size := GateSize(&v, replicas); size != tt.size || outside != tt.outside {
 			t.Errorf("%s: size %d, outside %q; want %d, %q", tt.name, size, outside, tt.size, tt.outside)
 		}

@@ -16,7 +16,7 @@ func TestCutOff(t *testing.T) {
 		name    string
 		change  func(v *View)
 		serving bool
-		kind    Kind
+		kind    ActionKind
 		why     string
 	}{
 		{"both report it", func(*View) {}, false, WriteRegister, "can't reach"},
@@ -25,7 +25,7 @@ func TestCutOff(t *testing.T) {
 		{"a slow command", func(v *View) { v.Nodes[0].Stat.Slow = true }, true, Idle, ""},
 		{"one agent is dead", func(v *View) { v.Nodes[2].Alive = false }, false, Idle, "no majority"},
 		{"paused", func(v *View) { v.Conf.Paused = true }, false, Idle, "paused"},
-		{"below the floor", func(v *View) { v.Nodes[0].Held = Held{ReplID: "r", Offset: 71} }, false, Idle, "promote b"},
+		{"below the floor", func(v *View) { v.Nodes[0].Floor = Position{ReplID: "r", Offset: 71} }, false, Idle, "promote b"},
 		{"an operator promotes", func(v *View) { v.Cmd = promote }, false, WriteRegister, "promote"},
 		{"the previous master was cut off too", func(v *View) {
 			v.Register.Cause = CauseCutOff
@@ -51,13 +51,13 @@ func TestCutOff(t *testing.T) {
 // masterWith returns the situation of the master a in a group of three. Its replicas are whole, and
 // report the silence of a as in stat.
 func masterWith(stat Stat) Situation {
-	s := Situation{Name: "a", Session: "sa", Valid: true, ValidFor: time.Hour, SinceAuto: time.Hour}
-	s.Own = Own{Up: true, Master: true, GateOpen: true, ReplID: "r"}
+	s := Situation{Name: "a", Session: "sa", SessionValid: true, SessionValidFor: time.Hour, SinceAutoFailover: time.Hour}
+	s.Local = RedisState{Up: true, Master: true, GateOpen: true, ReplID: "r"}
 	s.View = View{Epoch: 7, Conf: NewConf(3), MasterAlive: true, Fresh: true}
 	s.View.Register = Register{State: Running, Node: "a", Session: "sa", ReplID: "r"}
 	for _, name := range []string{"a", "b", "c"} {
 		n := NodeView{Name: name, Session: "s" + name, Priority: 100, Alive: true}
-		n.Stat = Stat{Role: RoleReplica, Whole: true, ReplID: "r", Offset: 70, Epoch: 7, MissedMaster: stat.MissedMaster, NoMaster: stat.NoMaster}
+		n.Stat = Stat{Role: RoleReplica, CopyComplete: true, ReplID: "r", Offset: 70, Epoch: 7, MissedMaster: stat.MissedMaster, NoMaster: stat.NoMaster}
 		s.View.Nodes = append(s.View.Nodes, n)
 	}
 	return s
@@ -69,7 +69,7 @@ func TestReturningNetwork(t *testing.T) {
 	s := masterWith(Stat{NoMaster: true})
 	conf := s.View.Conf
 	for validFor, trusted := range map[time.Duration]bool{0: false, 2 * time.Second: false, settleTime: true} {
-		s.ValidFor = validFor
+		s.SessionValidFor = validFor
 		if act := Decide(s); (act.Kind == WriteRegister) != trusted {
 			t.Errorf("after %v, the master decides %+v", validFor, act)
 		}
@@ -87,14 +87,14 @@ func TestReturningNetwork(t *testing.T) {
 }
 
 func TestDoomed(t *testing.T) {
-	alone, missed := Contact{NoReplica: true, NoStore: true}, Contact{NoReplica: true}
-	promised := func(age time.Duration) Contact {
-		return Contact{NoReplica: true, NoStore: true, Promised: true, PromiseAge: age}
+	alone, missed := Connectivity{NoReplica: true, NoStore: true}, Connectivity{NoReplica: true}
+	promised := func(age time.Duration) Connectivity {
+		return Connectivity{NoReplica: true, NoStore: true, Promised: true, PromiseAge: age}
 	}
 	unmissed := func(s *Situation) { s.View.Nodes[1].Stat.MissedMaster = false }
 	for _, tt := range []struct {
 		name    string
-		contact Contact
+		contact Connectivity
 		change  func(s *Situation)
 		want    bool
 	}{
@@ -104,14 +104,14 @@ func TestDoomed(t *testing.T) {
 		{"the same in a group of two", alone, func(s *Situation) { s.View.Nodes, s.View.Conf.Nodes = s.View.Nodes[:2], 2 }, true},
 		{"the same while paused", alone, func(s *Situation) { s.View.Conf.Paused = true }, false},
 		{"the same with outdated offsets", alone, func(s *Situation) { s.View.Register.StartOffset = 71 }, true},
-		{"the same without an heir", alone, func(s *Situation) { s.View.Nodes[1].Priority, s.View.Nodes[2].Stat.Whole = 0, false }, false},
+		{"the same without an heir", alone, func(s *Situation) { s.View.Nodes[1].Priority, s.View.Nodes[2].Stat.CopyComplete = 0, false }, false},
 		{"the same in a switch", alone, func(s *Situation) { s.View.Register.State = Switching }, false},
-		{"without the store alone", Contact{NoStore: true}, func(*Situation) {}, false},
+		{"without the store alone", Connectivity{NoStore: true}, func(*Situation) {}, false},
 		{"missed by its replicas", missed, func(*Situation) {}, true},
-		{"the same as the network returns", missed, func(s *Situation) { s.ValidFor = 0 }, true},
-		{"the same, but one acknowledges", Contact{}, func(*Situation) {}, false},
-		{"the same in a slow command", missed, func(s *Situation) { s.Own.Slow = true }, false},
-		{"the same soon after a failover", missed, func(s *Situation) { s.View.Conf.FlapMs, s.SinceAuto = 60_000, time.Second }, false},
+		{"the same as the network returns", missed, func(s *Situation) { s.SessionValidFor = 0 }, true},
+		{"the same, but one acknowledges", Connectivity{}, func(*Situation) {}, false},
+		{"the same in a slow command", missed, func(s *Situation) { s.Local.Slow = true }, false},
+		{"the same soon after a failover", missed, func(s *Situation) { s.View.Conf.FlapMs, s.SinceAutoFailover = 60_000, time.Second }, false},
 		{"the same in sync mode", missed, func(s *Situation) { s.View.Conf.Sync = 1 }, true},
 		{"the same, but one has restarted", missed, func(s *Situation) { s.View.Conf.Sync, s.View.Nodes[1].Stat.RunID = 1, "new" }, false},
 		{"missed by one", missed, unmissed, false},
@@ -119,7 +119,7 @@ func TestDoomed(t *testing.T) {
 	} {
 		s := masterWith(Stat{MissedMaster: true})
 		tt.change(&s)
-		if got := Doomed(s, tt.contact); got != tt.want {
+		if got := ShouldPauseWrites(s, tt.contact); got != tt.want {
 			t.Errorf("%s: got %t", tt.name, got)
 		}
 		if s.View.CutOff() != nil {

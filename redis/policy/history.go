@@ -8,10 +8,10 @@ import (
 
 // This file relates the data of a server to the history of its group.
 
-// Ahead returns the failover that ended the history of a Redis, if that Redis has
+// DivergedAt returns the failover that ended the history of a Redis, if that Redis has
 // more of the history than the node that was promoted. No other server has the
 // additional writes.
-func Ahead(v *failover.View, own *Own) *failover.Hist {
+func DivergedAt(v *failover.View, own *RedisState) *failover.Hist {
 	for i := len(v.History) - 1; i >= 0; i-- {
 		h := &v.History[i]
 		if h.ReplID != "" && h.ReplID == own.ReplID && h.NewReplID != own.ReplID {
@@ -54,20 +54,20 @@ func locate(v *failover.View, id string, offset int64) (at int64, whole bool) {
 	return -1, false
 }
 
-// Alone reports whether a Redis may have keys that the current master lacks, and
+// MayHaveUniqueData reports whether a Redis may have keys that the current master lacks, and
 // would lose them by becoming a replica.
-func Alone(v *failover.View, own *Own) bool {
+func MayHaveUniqueData(v *failover.View, own *RedisState) bool {
 	switch {
-	case Ahead(v, own) != nil:
+	case DivergedAt(v, own) != nil:
 		return true
-	case own.Keys == 0 || own.Partial:
+	case own.Keys == 0 || own.CopyIncomplete:
 		return false
-	case own.Held && inherits(v, own.HeldID):
+	case own.OnlyRecordedHistory && masterHasAllOf(v, own.RecordedReplID):
 		return false
-	case hasKept(v, own):
+	case inheritedByMaster(v, own):
 		return false
 	}
-	if own.ReplID2 != "" && own.Offset < own.Second {
+	if own.ReplID2 != "" && own.Offset < own.SecondReplOffset {
 		// Redis has not written anything since its promotion.
 		if _, whole := locate(v, own.ReplID2, own.Offset); whole {
 			return false
@@ -77,24 +77,24 @@ func Alone(v *failover.View, own *Own) bool {
 	return !whole
 }
 
-// hasKept reports whether the Hist.Kept of the master includes the position of a Redis.
-func hasKept(v *failover.View, own *Own) bool {
+// inheritedByMaster reports whether the Hist.Kept of the master includes the position of a Redis.
+func inheritedByMaster(v *failover.View, own *RedisState) bool {
 	return slices.ContainsFunc(v.History, func(h failover.Hist) bool {
 		if h.NewReplID != v.Register.ReplID {
 			return false
 		}
-		before := failover.View{Register: failover.Register{ReplID: h.Kept.ReplID}, History: v.History}
+		before := failover.View{Register: failover.Register{ReplID: h.Inherited.ReplID}, History: v.History}
 		at, whole := locate(&before, own.ReplID, own.Offset)
-		return whole && at <= h.Kept.Offset
+		return whole && at <= h.Inherited.Offset
 	})
 }
 
-// inherits reports whether the master has every write of the history id, because each master
+// masterHasAllOf reports whether the master has every write of the history id, because each master
 // since has passed on all of its data.
 //
 // Offsets can't show that for an append-only file. It may have more than its agent has
 // recorded, even from a later master.
-func inherits(v *failover.View, id string) bool {
+func masterHasAllOf(v *failover.View, id string) bool {
 	for i := range v.History {
 		if h := &v.History[i]; id != v.Register.ReplID && passedOn(h, id) {
 			id = h.NewReplID
@@ -111,14 +111,16 @@ func passedOn(h *failover.Hist, id string) bool {
 	if h.HandedOver {
 		return h.ReplID == id
 	}
-	return h.Kept.Stopped != 0 && h.Kept.ReplID == id
+	return h.Inherited.OrderlyStopEpoch != 0 && h.Inherited.ReplID == id
 }
 
-// Knows reports whether the history of a Redis is, or once was, the history of the
+// HasGroupHistory reports whether the history of a Redis is, or once was, the history of the
 // group.
-func Knows(v *failover.View, own *Own) bool { return knows(v, own.ReplID) || knows(v, own.ReplID2) }
+func HasGroupHistory(v *failover.View, own *RedisState) bool {
+	return isGroupHistory(v, own.ReplID) || isGroupHistory(v, own.ReplID2)
+}
 
-func knows(v *failover.View, id string) bool {
+func isGroupHistory(v *failover.View, id string) bool {
 	switch id {
 	case "":
 		return false

@@ -9,7 +9,9 @@ import (
 // TestFormerReplica checks when a replica of the history "x" must save its append-only file.
 func TestFormerReplica(t *testing.T) {
 	switched := func(from, to string) Hist { return Hist{ReplID: from, NewReplID: to, HandedOver: true} }
-	stopped := func(from, to string) Hist { return Hist{NewReplID: to, Kept: Held{ReplID: from, Stopped: 7}} }
+	stopped := func(from, to string) Hist {
+		return Hist{NewReplID: to, Inherited: Position{ReplID: from, OrderlyStopEpoch: 7}}
+	}
 	for _, tt := range []struct {
 		name    string
 		history []Hist
@@ -19,16 +21,16 @@ func TestFormerReplica(t *testing.T) {
 		{"an orderly restart", []Hist{stopped("x", "z")}, false},
 		{"both", []Hist{switched("w", "x"), stopped("x", "y"), switched("y", "z")}, false},
 		{"a crash", []Hist{{ReplID: "x", Offset: 900, NewReplID: "z"}}, true},
-		{"a power cut", []Hist{{NewReplID: "z", Kept: Held{ReplID: "x", Offset: 900}}}, true},
+		{"a power cut", []Hist{{NewReplID: "z", Inherited: Position{ReplID: "x", Offset: 900}}}, true},
 		{"a switch and a crash", []Hist{switched("x", "y"), {ReplID: "y", Offset: 900, NewReplID: "z"}}, true},
 		{"a crash and a switch", []Hist{{ReplID: "x", Offset: 900, NewReplID: "y"}, switched("y", "z")}, true},
 		{"a crash and an orderly restart", []Hist{{ReplID: "x", Offset: 900, NewReplID: "y"}, stopped("y", "z")}, true},
-		{"an unsound heir", []Hist{{ReplID: "x", NewReplID: "z", HandedOver: true, To: "b", Lost: map[string]Lost{"b": {}}}}, true},
-		{"an accepted loss", []Hist{{NewReplID: "z", Kept: Held{ReplID: "x", Stopped: 7}, AcceptedLoss: true}}, true},
+		{"an unsound heir", []Hist{{ReplID: "x", NewReplID: "z", HandedOver: true, To: "b", Lost: map[string]DataLoss{"b": {}}}}, true},
+		{"an accepted loss", []Hist{{NewReplID: "z", Inherited: Position{ReplID: "x", OrderlyStopEpoch: 7}, AcceptedLoss: true}}, true},
 	} {
 		v := View{Register: Register{ReplID: "z"}, History: tt.history}
-		own := Own{ReplID: "new", Keys: 1, Held: true, HeldID: "x", HeldOffset: 100}
-		if got := Alone(&v, &own); got != tt.want {
+		own := RedisState{ReplID: "new", Keys: 1, OnlyRecordedHistory: true, RecordedReplID: "x", RecordedOffset: 100}
+		if got := MayHaveUniqueData(&v, &own); got != tt.want {
 			t.Errorf("after %s, Alone = %t, want %t", tt.name, got, tt.want)
 		}
 	}
@@ -37,30 +39,30 @@ func TestFormerReplica(t *testing.T) {
 // TestKeptEveryWrite checks when a new master claims every write of the old master "a".
 func TestKeptEveryWrite(t *testing.T) {
 	file := func(node string, offset int64, source Source) Bid {
-		return Bid{Node: node, Source: source, Keys: 1, HeldID: "x", HeldOffset: offset}
+		return Bid{Node: node, Source: source, Keys: 1, RecordedReplID: "x", RecordedOffset: offset}
 	}
 	replica := Bid{Node: "b", ReplID: "x", Offset: 100}
 	for _, tt := range []struct {
 		name    string
 		orderly bool
-		own     Own
+		own     RedisState
 		bid     Bid
 		want    bool
 	}{
-		{"its file", true, Own{}, file("a", 100, SourceWholeFile), true},
-		{"its file, and the store has missed the stop", false, Own{Final: true}, file("a", 100, SourceWholeFile), true},
-		{"its file after a crash", false, Own{}, file("a", 100, SourceWholeFile), false},
-		{"its file of an earlier stop", false, Own{Final: true}, file("a", 99, SourceWholeFile), false},
-		{"its file of an unknown size", true, Own{}, file("a", 100, SourceUncheckedFile), false},
-		{"a replica's file", true, Own{}, file("b", 100, SourceWholeFile), false},
-		{"a replica", true, Own{}, replica, true},
-		{"a replica that is behind", true, Own{}, Bid{Node: "b", ReplID: "x", Offset: 99}, false},
-		{"a replica that once was a master, after a crash", false, Own{Final: true}, replica, false},
-		{"its process, which continues the history", true, Own{ReplID: "x"}, Bid{Node: "a", ReplID: "x", Offset: 100}, false},
+		{"its file", true, RedisState{}, file("a", 100, SourceWholeFile), true},
+		{"its file, and the store has missed the stop", false, RedisState{OrderlyStop: true}, file("a", 100, SourceWholeFile), true},
+		{"its file after a crash", false, RedisState{}, file("a", 100, SourceWholeFile), false},
+		{"its file of an earlier stop", false, RedisState{OrderlyStop: true}, file("a", 99, SourceWholeFile), false},
+		{"its file of an unknown size", true, RedisState{}, file("a", 100, SourceUncheckedFile), false},
+		{"a replica's file", true, RedisState{}, file("b", 100, SourceWholeFile), false},
+		{"a replica", true, RedisState{}, replica, true},
+		{"a replica that is behind", true, RedisState{}, Bid{Node: "b", ReplID: "x", Offset: 99}, false},
+		{"a replica that once was a master, after a crash", false, RedisState{OrderlyStop: true}, replica, false},
+		{"its process, which continues the history", true, RedisState{ReplID: "x"}, Bid{Node: "a", ReplID: "x", Offset: 100}, false},
 	} {
-		s := Situation{Own: tt.own, View: View{
-			Register: Register{State: Promoting, Election: 7, Prev: "a", ReplID: "x", Orderly: tt.orderly},
-			Nodes:    []NodeView{{Held: Held{ReplID: "x", Offset: 100}}},
+		s := Situation{Local: tt.own, View: View{
+			Register: Register{State: Promoting, Election: 7, Prev: "a", ReplID: "x", OrderlyStop: tt.orderly},
+			Nodes:    []NodeView{{Floor: Position{ReplID: "x", Offset: 100}}},
 		}}
 		if got := passedOn(s.becomeMaster(&tt.bid).Hist, "x"); got != tt.want {
 			t.Errorf("%s: passedOn = %t, want %t", tt.name, got, tt.want)
@@ -70,10 +72,10 @@ func TestKeptEveryWrite(t *testing.T) {
 
 // TestKeptByLaterMaster checks that an RDB file is spared a copy only by the current master.
 func TestKeptByLaterMaster(t *testing.T) {
-	history := []Hist{{ReplID: "w", Offset: 50, NewReplID: "x"}, {NewReplID: "y", Kept: Held{ReplID: "x", Offset: 100}}}
+	history := []Hist{{ReplID: "w", Offset: 50, NewReplID: "x"}, {NewReplID: "y", Inherited: Position{ReplID: "x", Offset: 100}}}
 	for master, want := range map[string]bool{"y": false, "z": true} {
 		v := View{Register: Register{ReplID: master}, History: history}
-		if got := Alone(&v, &Own{ReplID: "w", Offset: 40, Keys: 1}); got != want {
+		if got := MayHaveUniqueData(&v, &RedisState{ReplID: "w", Offset: 40, Keys: 1}); got != want {
 			t.Errorf("under the master of %s, Alone = %t, want %t", master, got, want)
 		}
 	}

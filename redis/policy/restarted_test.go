@@ -17,12 +17,12 @@ func TestElectRestarted(t *testing.T) {
 		v.Register.Prev = b.Node
 		b.ReplID = "x"
 		b.Source = SourceUncheckedFile
-		b.HeldID = "r"
-		b.HeldOffset = 60
+		b.RecordedReplID = "r"
+		b.RecordedOffset = 60
 	}
 	shortLog := func(v *View, b *Bid) {
 		lastLog(v, b)
-		b.HeldID = ""
+		b.RecordedReplID = ""
 		b.Source = SourceCutFile
 	}
 	for _, tt := range []struct {
@@ -31,8 +31,8 @@ func TestElectRestarted(t *testing.T) {
 		want   string // the winner, or part of the reason for none
 	}{
 		{"newer file", func(*View, *Bid, *Bid) {}, "b"},
-		{"older than the floor", func(v *View, _, _ *Bid) { a(v).Held = Held{ReplID: "r", Offset: 101} }, "doozer redis promote b --group g --accept-loss"},
-		{"as new as the floor", func(v *View, _, _ *Bid) { a(v).Held = Held{ReplID: "r", Offset: 100} }, "b"},
+		{"older than the floor", func(v *View, _, _ *Bid) { a(v).Floor = Position{ReplID: "r", Offset: 101} }, "doozer redis promote b --group g --accept-loss"},
+		{"as new as the floor", func(v *View, _, _ *Bid) { a(v).Floor = Position{ReplID: "r", Offset: 100} }, "b"},
 		{"empty", func(_ *View, b, c *Bid) {
 			b.ReplID = "x"
 			b.Keys = 0
@@ -40,7 +40,7 @@ func TestElectRestarted(t *testing.T) {
 			c.Keys = 0
 		}, "max_lag_s"},
 		{"empty, as the master was", func(v *View, b, c *Bid) {
-			a(v).Held = Held{ReplID: "r", Offset: 101, Empty: true}
+			a(v).Floor = Position{ReplID: "r", Offset: 101, Empty: true}
 			b.ReplID = "x"
 			b.Keys = 0
 			c.ReplID = "y"
@@ -73,7 +73,7 @@ func TestElectRestarted(t *testing.T) {
 		{"one agent knows the origin of a history", func(_ *View, b, c *Bid) {
 			b.ReplID = "x"
 			c.ReplID = "x"
-			c.ReplID2, c.Second = "r", 81
+			c.ReplID2, c.SecondReplOffset = "r", 81
 		}, "b"},
 		{"the last master's file has fewer keys", func(v *View, b, c *Bid) {
 			lastLog(v, c)
@@ -98,30 +98,30 @@ func TestElectRestarted(t *testing.T) {
 			v.Register.Prev = "c"
 			c.ReplID = "x"
 			c.Source = SourceUncheckedFile
-			c.HeldID = "r"
-			c.HeldOffset = 99
-			a(v).Held = Held{ReplID: "r", Offset: 99}
+			c.RecordedReplID = "r"
+			c.RecordedOffset = 99
+			a(v).Floor = Position{ReplID: "r", Offset: 99}
 		}, "c"},
 		{"its record is older than the floor", func(v *View, b, c *Bid) {
 			lastLog(v, c)
 			c.Source = SourceWholeFile
-			a(v).Held = Held{ReplID: "r", Offset: 99}
+			a(v).Floor = Position{ReplID: "r", Offset: 99}
 		}, "b"},
 		{"no other file has the floor either", func(v *View, b, c *Bid) {
 			lastLog(v, c)
 			c.Source = SourceWholeFile
-			a(v).Held = Held{ReplID: "r", Offset: 101}
+			a(v).Floor = Position{ReplID: "r", Offset: 101}
 		}, "max_lag_s"},
 		{"the same position on a disk that stalls", func(v *View, _, c *Bid) {
 			c.Offset = 100
-			v.Nodes[1].Stat.Stalled = true
+			v.Nodes[1].Stat.DiskStalled = true
 		}, "c"},
-		{"more data on a disk that stalls", func(v *View, _, _ *Bid) { v.Nodes[1].Stat.Stalled = true }, "b"},
+		{"more data on a disk that stalls", func(v *View, _, _ *Bid) { v.Nodes[1].Stat.DiskStalled = true }, "b"},
 		{"its append-only file is outdated", func(v *View, b, c *Bid) {
 			v.Register.Prev = "c"
 			c.ReplID = "x"
 			c.Source = SourceOlderFile
-			c.HeldID = "r"
+			c.RecordedReplID = "r"
 		}, "b"},
 		{"its agent does not know that file", func(v *View, b, c *Bid) {
 			v.Register.Prev = "c"
@@ -138,8 +138,8 @@ func TestElectRestarted(t *testing.T) {
 		{"an append-only file", func(_ *View, _, c *Bid) {
 			c.ReplID = "x"
 			c.Source = SourceUncheckedFile
-			c.HeldID = "r"
-			c.HeldOffset = 110
+			c.RecordedReplID = "r"
+			c.RecordedOffset = 110
 		}, "c"},
 		{"only a node with priority 0 has the data", func(_ *View, b, c *Bid) {
 			b.Priority = 0
@@ -157,7 +157,7 @@ func TestElectRestarted(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bid := func(name string, offset int64) Bid {
-				return Bid{Node: name, Session: "s" + name, ReplID: "r", Offset: offset, Second: -1, Priority: 100, Source: SourceRDB, Keys: 10}
+				return Bid{Node: name, Session: "s" + name, ReplID: "r", Offset: offset, SecondReplOffset: -1, Priority: 100, Source: SourceRDB, Keys: 10}
 			}
 			v := &View{
 				Group:    "g",

@@ -41,7 +41,7 @@ func TestRefusedSwitch(t *testing.T) {
 			if !ok {
 				t.Fatal("the command was ignored")
 			}
-			if tt.want == "" && (act.Kind != WriteRegister || act.Next.To != "c") || tt.want != "" && (act.Kind != Refuse || act.Why != tt.want) {
+			if tt.want == "" && (act.Kind != WriteRegister || act.Next.To != "c") || tt.want != "" && (act.Kind != RefuseCommand || act.Why != tt.want) {
 				t.Errorf("%s %q to %q", act.Kind, act.Why, act.Next.To)
 			}
 		})
@@ -96,15 +96,15 @@ func TestSwitchAvoidsReplicaWithoutMaster(t *testing.T) {
 }
 
 // runningGroup returns the situation of a node in a group whose master is a.
-func runningGroup(name string, own Own) Situation {
-	s := Situation{Name: name, Session: "s" + name, Valid: true, SinceAuto: time.Hour, Own: own}
+func runningGroup(name string, own RedisState) Situation {
+	s := Situation{Name: name, Session: "s" + name, SessionValid: true, SinceAutoFailover: time.Hour, Local: own}
 	s.View = View{Epoch: 7, Conf: NewConf(2), HasConf: true, MasterAlive: true, Fresh: true}
 	s.View.Register = Register{State: Running, Node: "a", Addr: "h:1", Session: "sa", RunID: "ra", ReplID: "r"}
 	return s
 }
 
 func TestPromoteReplacesMasterThatCantSave(t *testing.T) {
-	s := runningGroup("a", Own{Up: true, Master: true, RunID: "ra", ReplID: "r", Denied: "MISCONF"})
+	s := runningGroup("a", RedisState{Up: true, Master: true, RunID: "ra", ReplID: "r", DiskError: "MISCONF"})
 	if act := Decide(s); act.Kind != Idle || !strings.Contains(act.Why, "--accept-loss") {
 		t.Errorf("without a command: %+v", act)
 	}
@@ -112,8 +112,8 @@ func TestPromoteReplacesMasterThatCantSave(t *testing.T) {
 	if next := Decide(s).Next; next.State != Electing || next.To != "b" || !next.AcceptedLoss {
 		t.Errorf("the next register is %+v", next)
 	}
-	s.Own.Denied = ""
-	if act := Decide(s); act.Kind != Refuse {
+	s.Local.DiskError = ""
+	if act := Decide(s); act.Kind != RefuseCommand {
 		t.Errorf("with a working disk: %+v", act)
 	}
 }
@@ -122,15 +122,15 @@ func TestPromoteReplacesMasterThatCantSave(t *testing.T) {
 func TestPrevEnd(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
-		own     Own
+		own     RedisState
 		session string
 		want    int64
 	}{
-		{"exited", Own{Dead: true, RunID: "ra"}, "sa", 90},
-		{"hung", Own{Hung: true, RunID: "ra"}, "sa", 90},
-		{"restarted", Own{Up: true, RunID: "new"}, "sa", 90},
-		{"running", Own{Up: true, RunID: "ra"}, "sa", 0},
-		{"exited after the session", Own{Dead: true, RunID: "ra"}, "new", 0},
+		{"exited", RedisState{Dead: true, RunID: "ra"}, "sa", 90},
+		{"hung", RedisState{Hung: true, RunID: "ra"}, "sa", 90},
+		{"restarted", RedisState{Up: true, RunID: "new"}, "sa", 90},
+		{"running", RedisState{Up: true, RunID: "ra"}, "sa", 0},
+		{"exited after the session", RedisState{Dead: true, RunID: "ra"}, "new", 0},
 	} {
 		s := runningGroup("a", tt.own)
 		s.Session = tt.session
@@ -145,25 +145,25 @@ func TestReplicaLeavesAddress(t *testing.T) {
 	for _, tt := range []struct {
 		occupant Occupant
 		link     string // "" if it is fenced
-		want     Kind
+		want     ActionKind
 	}{
-		{TheMaster, "down", Idle},
-		{Nobody, "up", Idle},
-		{Nobody, "down", Fence},
-		{Stranger, "up", Fence},
-		{Stranger, "sync", Fence},
-		{Nobody, "", Idle},
-		{Stranger, "", Idle},
-		{TheMaster, "", Replicate},
+		{OccupantMaster, "down", Idle},
+		{OccupantNone, "up", Idle},
+		{OccupantNone, "down", Fence},
+		{OccupantOther, "up", Fence},
+		{OccupantOther, "sync", Fence},
+		{OccupantNone, "", Idle},
+		{OccupantOther, "", Idle},
+		{OccupantMaster, "", Replicate},
 	} {
-		own := Own{Up: true, ReplID: "r", Follows: "h:1", Link: tt.link}
+		own := RedisState{Up: true, ReplID: "r", MasterAddr: "h:1", Link: tt.link}
 		if tt.link == "" {
-			own = Own{Up: true, ReplID: "r", Fenced: true, Link: "down"}
+			own = RedisState{Up: true, ReplID: "r", Fenced: true, Link: "down"}
 		}
 		for name, change := range map[string]func(*Situation){
 			"as usual":                 func(*Situation) {},
-			"without the store":        func(s *Situation) { s.Valid = false },
-			"with a promise":           func(s *Situation) { s.View.MasterAlive, s.Hold = false, true },
+			"without the store":        func(s *Situation) { s.SessionValid = false },
+			"with a promise":           func(s *Situation) { s.View.MasterAlive, s.BoundByPromise = false, true },
 			"paused, without an agent": func(s *Situation) { s.View.MasterAlive, s.View.Conf.Paused = false, true },
 		} {
 			s := runningGroup("b", own)
@@ -172,7 +172,7 @@ func TestReplicaLeavesAddress(t *testing.T) {
 			if got := Decide(s).Kind; got != tt.want {
 				t.Errorf("%+v, %s: got %s", tt, name, got)
 			}
-			s.HasLeft = true
+			s.LeftMasterAddr = true
 			if Decide(s).Kind == Fence {
 				t.Errorf("%+v, %s: the agent undoes an operator's REPLICAOF", tt, name)
 			}
@@ -184,9 +184,9 @@ func TestReplicaLeavesAddress(t *testing.T) {
 // its data and would be elected. Otherwise the agent waits for it and gives the
 // reason.
 func TestHungMaster(t *testing.T) {
-	whole := Stat{Role: RoleReplica, Link: "up", Whole: true, ReplID: "r", Offset: 70, RunID: "x"}
+	whole := Stat{Role: RoleReplica, Link: "up", CopyComplete: true, ReplID: "r", Offset: 70, RunID: "x"}
 	with := func(change func(s *Situation)) Situation {
-		s := Situation{Name: "a", Session: "sa", Valid: true, SinceAuto: time.Hour, Own: Own{Hung: true, Killable: true, RunID: "ra"}}
+		s := Situation{Name: "a", Session: "sa", SessionValid: true, SinceAutoFailover: time.Hour, Local: RedisState{Hung: true, Killable: true, RunID: "ra"}}
 		s.View = View{Epoch: 7, Conf: DefaultConf(), HasConf: true, MasterAlive: true, Fresh: true,
 			Register: Register{State: Running, Node: "a", Addr: "h:1", Session: "sa", RunID: "ra", ReplID: "r", StartOffset: 50}}
 		for _, name := range []string{"a", "b", "c"} {
@@ -204,15 +204,15 @@ func TestHungMaster(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		change func(s *Situation)
-		kind   Kind
+		kind   ActionKind
 		why    string
 	}{
 		{"the others have all data", func(*Situation) {}, Kill, "does not answer"},
 		{"the replicas lost their links in the meantime", func(s *Situation) { each(s, func(n *NodeView) { n.Stat.Link = "down" }) }, Kill, "does not answer"},
-		{"the replicas are below the floor", func(s *Situation) { s.View.Nodes[0].Held = Held{ReplID: "r", Offset: 71, Empty: true} }, Idle, "max_lag_s"},
+		{"the replicas are below the floor", func(s *Situation) { s.View.Nodes[0].Floor = Position{ReplID: "r", Offset: 71, Empty: true} }, Idle, "max_lag_s"},
 		{"the store is down", func(s *Situation) { s.View.Fresh = false }, Idle, "without the store"},
 		{"the others are still copying", func(s *Situation) {
-			each(s, func(n *NodeView) { n.Stat.Link, n.Stat.Whole = "sync", false })
+			each(s, func(n *NodeView) { n.Stat.Link, n.Stat.CopyComplete = "sync", false })
 		}, Idle, "no other server could take over"},
 		{"the others have another history", func(s *Situation) { each(s, func(n *NodeView) { n.Stat.ReplID = "q" }) }, Idle, "no other server could take over"},
 		{"the other agents are dead", func(s *Situation) { each(s, func(n *NodeView) { n.Alive = false }) }, Idle, "no other server could take over"},
@@ -221,19 +221,19 @@ func TestHungMaster(t *testing.T) {
 			s.View.Conf.Sync = 1
 			s.View.Nodes[1].Alive = false
 		}, Idle, "sync is 1"},
-		{"it can't be killed", func(s *Situation) { s.Own.Killable, s.Own.NoKill = false, "no rights" }, WriteRegister, "can't be killed: no rights"},
+		{"it can't be killed", func(s *Situation) { s.Local.Killable, s.Local.NoKillReason = false, "no rights" }, WriteRegister, "can't be killed: no rights"},
 		{"it can't be killed, and has the only copy", func(s *Situation) {
-			s.Own.Killable = false
-			each(s, func(n *NodeView) { n.Stat.Whole = false })
+			s.Local.Killable = false
+			each(s, func(n *NodeView) { n.Stat.CopyComplete = false })
 		}, Idle, "no other server could take over"},
-		{"it must not be killed", func(s *Situation) { s.Own.Killable, s.Own.Spared = false, true }, Idle, "waiting for it"},
+		{"it must not be killed", func(s *Situation) { s.Local.Killable, s.Local.KillForbidden = false, true }, Idle, "waiting for it"},
 		{"an operator continues without it", func(s *Situation) {
-			s.Own.Killable = false
+			s.Local.Killable = false
 			s.View.Cmd = &Cmd{Verb: VerbPromote, AcceptLoss: true, To: "b", Epoch: 7}
 		}, WriteRegister, "promote"},
-		{"an operator switches", func(s *Situation) { s.View.Cmd = &Cmd{Verb: VerbSwitch, Epoch: 7} }, Refuse, "--accept-loss"},
+		{"an operator switches", func(s *Situation) { s.View.Cmd = &Cmd{Verb: VerbSwitch, Epoch: 7} }, RefuseCommand, "--accept-loss"},
 		{"paused", func(s *Situation) { s.View.Conf.Paused = true }, Idle, "paused"},
-		{"session not valid", func(s *Situation) { s.Valid = false }, Idle, "not valid"},
+		{"session not valid", func(s *Situation) { s.SessionValid = false }, Idle, "not valid"},
 	} {
 		if act := Decide(with(tt.change)); act.Kind != tt.kind || !strings.Contains(act.Why, tt.why) {
 			t.Errorf("%s: %s, %q; want %s, %q", tt.name, act.Kind, act.Why, tt.kind, tt.why)
@@ -245,7 +245,7 @@ func TestHungMaster(t *testing.T) {
 // paused, even if the master's Redis was restarted. Without a command, the group
 // waits and reports that it is paused.
 func TestPausedMaster(t *testing.T) {
-	s := Situation{Name: "a", Session: "sa", Valid: true, Own: Own{Up: true, Fenced: true, RunID: "new"}}
+	s := Situation{Name: "a", Session: "sa", SessionValid: true, Local: RedisState{Up: true, Fenced: true, RunID: "new"}}
 	s.View = View{Epoch: 7, HasConf: true, MasterAlive: true, Conf: DefaultConf(),
 		Register: Register{State: Running, Node: "a", Addr: "h:1", Session: "sa", RunID: "old", ReplID: "r"},
 		Nodes:    []NodeView{{Node: Node{Name: "a", Session: "sa"}, Stat: Stat{Role: RoleReplica, Gate: "closed", Epoch: 7, Note: "paused"}, Alive: true}}}
@@ -272,7 +272,7 @@ func TestPausedMaster(t *testing.T) {
 // master's next agent.
 func TestPausedWithoutMaster(t *testing.T) {
 	for _, name := range []string{"a", "b"} {
-		s := Situation{Name: name, Session: "new", Valid: true, Own: Own{Up: true, RunID: "new"}}
+		s := Situation{Name: name, Session: "new", SessionValid: true, Local: RedisState{Up: true, RunID: "new"}}
 		s.View = View{Epoch: 7, HasConf: true, Conf: DefaultConf(),
 			Register: Register{State: Running, Node: "a", Addr: "h:1", Session: "old", RunID: "old", ReplID: "r"}}
 		s.View.Conf.Paused = true
@@ -281,7 +281,7 @@ func TestPausedWithoutMaster(t *testing.T) {
 		}
 		for _, c := range []Cmd{{Verb: VerbSwitch, To: "b", Epoch: 7}, {Verb: VerbPromote, AcceptLoss: true, To: "b", Epoch: 7}} {
 			s.View.Cmd = &c
-			if act := Decide(s); act.Kind != WriteRegister || act.Next.State != Electing || act.Next.To != "b" || !act.DropCmd || len(act.Gone) != 1 {
+			if act := Decide(s); act.Kind != WriteRegister || act.Next.State != Electing || act.Next.To != "b" || !act.DropCmd || len(act.ExpiredSessions) != 1 {
 				t.Errorf("%s, %s: %+v", name, c.Verb, act)
 			}
 		}

@@ -42,8 +42,8 @@ func (w *world) step(a *simAgent) {
 		a.version += w.rng.IntN(len(w.versions) - a.version)
 	}
 	r := w.view(a.version).Register
-	late := r.Writable() && r.Node == a.name && (!a.own.Master || !a.gate)
-	if late || w.chance(80) || !a.own.Up {
+	late := r.Writable() && r.Node == a.name && (!a.local.Master || !a.gate)
+	if late || w.chance(80) || !a.local.Up {
 		w.inspect(a)
 	}
 	if !a.started || a.registeredRunID != a.syncedRunID {
@@ -66,7 +66,7 @@ func (w *world) demoteOthers(a *simAgent) {
 		n, ok := v.Node(o.name)
 		reachable := r.up && !r.hung && !r.blocked
 		abandoned := ok && !n.Alive && o.name != v.Register.Node
-		if abandoned && reachable && r.master && Knows(&v, new(r.own())) {
+		if abandoned && reachable && r.master && HasGroupHistory(&v, new(r.own())) {
 			w.logf("%s demotes %s", a.name, o.name)
 			r.master = false
 			r.fenced = true
@@ -80,14 +80,14 @@ func (w *world) inspect(a *simAgent) {
 	r := a.redis
 	switch {
 	case !r.up:
-		a.own = Own{Dead: true, RunID: fmt.Sprint(r.runID)}
+		a.local = RedisState{Dead: true, RunID: fmt.Sprint(r.runID)}
 	case r.hung && r.slow:
-		a.own.Up = false
-		a.own.Slow = true
+		a.local.Up = false
+		a.local.Slow = true
 	case r.hung:
-		a.own = Own{Hung: true, RunID: fmt.Sprint(r.runID), Killable: a.killed != r.runID}
+		a.local = RedisState{Hung: true, RunID: fmt.Sprint(r.runID), Killable: a.killed != r.runID}
 	default:
-		a.own = r.own()
+		a.local = r.own()
 		w.fitGate(a)
 		v := w.view(a.version)
 		if v.Register.State == Running && (v.Register.Node == a.name && r.master && v.Register.RunID == fmt.Sprint(r.runID)) {
@@ -100,14 +100,14 @@ func (w *world) inspect(a *simAgent) {
 			r.source == v.Register.Addr && r.offset() >= w.redis[i].offset() && r.replid == w.redis[i].replid {
 			a.syncedRunID = r.runID
 		}
-		a.own.SetRestarted(a.syncedRunID != r.runID)
+		a.local.SetRestarted(a.syncedRunID != r.runID)
 		w.record(a, &v)
 		lostSession := v.Register.Node == a.name && v.Register.Session != a.session
 		if r.ending || lostSession {
 			w.raiseFloor(a, true)
 		}
 		if r.ending && !(v.Register.Writable() && v.Register.Node == a.name) {
-			a.own.Up = false
+			a.local.Up = false
 		}
 	}
 }
@@ -115,14 +115,14 @@ func (w *world) inspect(a *simAgent) {
 // record lets an agent read and update its records.
 func (w *world) record(a *simAgent, v *View) {
 	in := w.info(a.redis)
-	a.own.GateOpen = a.gate
-	a.recorder.Measure(&a.own, in, func() (int64, bool) { return a.redis.fileSize(), true })
-	a.recorder.Recall(&a.own, in, a.redis.readFile)
-	recorded(a.recorder.Update(v, &a.own, in))
+	a.local.GateOpen = a.gate
+	a.recorder.MeasureExcess(&a.local, in, func() (int64, bool) { return a.redis.fileSize(), true })
+	a.recorder.Recall(&a.local, in, a.redis.readFile)
+	recorded(a.recorder.Update(v, &a.local, in))
 	if w.storeDown {
-		recorded(a.recorder.UpdateOrigin(v, &a.own))
+		recorded(a.recorder.UpdateOrigin(v, &a.local))
 	}
-	a.own.Denied = cmp.Or(a.own.Denied, a.recorder.Denied(&a.own))
+	a.local.DiskError = cmp.Or(a.local.DiskError, a.recorder.DiskError(&a.local))
 	w.watch(a)
 }
 
@@ -137,13 +137,13 @@ func (w *world) register(a *simAgent) {
 
 // publish usually writes the state of the Redis if it has changed.
 func (w *world) publish(a *simAgent) {
-	own := &a.own
+	own := &a.local
 	s := Stat{Role: RoleDown, Link: own.Link}
 	if own.Up && !own.Loading {
-		s = Stat{Role: RoleReplica, ReplID: own.ReplID, Link: own.Link, RunID: own.RunID, Whole: !own.Partial, Offset: own.Offset}
+		s = Stat{Role: RoleReplica, ReplID: own.ReplID, Link: own.Link, RunID: own.RunID, CopyComplete: !own.CopyIncomplete, Offset: own.Offset}
 	}
 	if own.Master {
-		s.Role, s.Whole = RoleMaster, false
+		s.Role, s.CopyComplete = RoleMaster, false
 	}
 	if v := w.view(a.version); a.silentFor > 0 && a.askedEpoch == v.Epoch {
 		s.MissedMaster = true
@@ -152,8 +152,8 @@ func (w *world) publish(a *simAgent) {
 	}
 	s.Loading = own.Loading
 	s.Slow = own.Slow
-	s.Stalled = a.dir.stalled()
-	if !own.Master && own.Denied != "" || s.Stalled {
+	s.DiskStalled = a.dir.stalled()
+	if !own.Master && own.DiskError != "" || s.DiskStalled {
 		s.Note = "its disk fails"
 	}
 	told := a.stat
@@ -175,18 +175,18 @@ func (w *world) situation(a *simAgent) Situation {
 		a.seenEpoch = v.Epoch
 		a.since = w.now
 		a.bidSince = -1
-		a.oldShut = false
-		a.occupant = TheMaster
+		a.oldMasterShutOff = false
+		a.occupant = OccupantMaster
 	}
-	w.witness(a, &v)
+	w.probeMaster(a, &v)
 	if a.bidSince < 0 && len(v.Bids) > 0 && v.Register.State == Electing {
 		a.bidSince = w.now
 	}
 	s := Situation{
-		View: v, Name: a.name, Session: a.session, Valid: w.now < w.sessions[a.session].deadline, Own: a.own,
-		ValidFor: w.validFor(a), Hold: v.Register.Writable() && w.now < a.promisedUntil,
-		Since: ms(w.now - a.since), SinceBid: -1, SinceAuto: time.Hour, Saved: a.saved == v.Epoch,
-		OldShut: a.oldShut, OldAsked: a.asked == v.Epoch, Leaving: a.leaving, Now: int64(w.now), Occupant: a.occupant,
+		View: v, Name: a.name, Session: a.session, SessionValid: w.now < w.sessions[a.session].deadline, Local: a.local,
+		SessionValidFor: w.validFor(a), BoundByPromise: v.Register.Writable() && w.now < a.promisedUntil,
+		SinceEpoch: ms(w.now - a.since), SinceBid: -1, SinceAutoFailover: time.Hour, UniqueDataSaved: a.saved == v.Epoch,
+		OldMasterShutOff: a.oldMasterShutOff, OldMasterAsked: a.asked == v.Epoch, AgentStopping: a.leaving, Now: int64(w.now), Occupant: a.occupant,
 	}
 	if a.streamed.ReplID == v.Register.ReplID {
 		s.GateOffset = a.streamed.Offset
@@ -195,30 +195,30 @@ func (w *world) situation(a *simAgent) Situation {
 		s.SinceBid = ms(w.now - a.bidSince)
 	}
 	if n, ok := v.Node(a.name); ok {
-		s.Successor = n.Session == a.session && v.Register.Session != a.session
+		s.PrevAgentExited = n.Session == a.session && v.Register.Session != a.session
 	}
 	if a.failed == v.Epoch {
 		s.SwitchError = a.failReason
 	}
-	s.Own.GateOpen = a.gate
+	s.Local.GateOpen = a.gate
 	s.View.Fresh = true
 	return s
 }
 
-// witness simulates the occupant of witness.run in package agent.
-func (w *world) witness(a *simAgent, v *View) {
+// probeMaster simulates the occupant of witness.run in package agent.
+func (w *world) probeMaster(a *simAgent, v *View) {
 	r := &v.Register
 	if !r.Writable() || r.Node == a.name {
 		return
 	}
 	switch m := w.agent(r.Node).redis; {
 	case !m.up || !a.redis.reaches(m):
-		a.occupant = Nobody
+		a.occupant = OccupantNone
 	case m.hung:
 	case fmt.Sprint(m.runID) == r.RunID:
-		a.occupant = TheMaster
+		a.occupant = OccupantMaster
 	default:
-		a.occupant = Stranger
+		a.occupant = OccupantOther
 	}
 }
 
@@ -237,21 +237,21 @@ func (w *world) stop(a *simAgent) {
 	a.up = false
 	w.dropGate(a)
 	a.paused = false
-	a.own = Own{}
-	a.next = Held{}
-	a.streamed = Held{}
+	a.local = RedisState{}
+	a.next = Position{}
+	a.streamed = Position{}
 }
 
 func (w *world) act(a *simAgent) {
 	s := w.situation(a)
 	act := Decide(s)
-	if act.Kind == Idle || act.Kind == OpenGate && a.recorder.Correcting() {
+	if act.Kind == Idle || act.Kind == OpenGate && a.recorder.CorrectionPending() {
 		return
 	}
 	w.logf("%s@%d: %s %s %s %s", a.name, s.View.Epoch, act.Kind, act.Next.State, act.Next.Node, act.Why)
 	r := a.redis
 	w.checkStall(s, act)
-	if act.Kind != WriteRegister && act.Kind != ShutOld && act.Kind != Kill && act.Kind != Refuse && (!r.up || r.hung) {
+	if act.Kind != WriteRegister && act.Kind != ShutOffOldMaster && act.Kind != Kill && act.Kind != RefuseCommand && (!r.up || r.hung) {
 		w.inspect(a)
 		if act.Kind == CloseGate {
 			w.endGate(a)
@@ -276,7 +276,7 @@ func (w *world) act(a *simAgent) {
 		w.bid(a, &s)
 	case Promote:
 		r.shut = true
-		if a.own.Source.Restarted() && !r.master {
+		if a.local.Source.Restarted() && !r.master {
 			w.fenceOthers(r, &s.View)
 		}
 		w.promote(r)
@@ -291,7 +291,7 @@ func (w *world) act(a *simAgent) {
 		}
 		w.inspect(a)
 	case Replicate:
-		if r.master && Alone(&s.View, new(r.own())) && a.saved != s.View.Epoch {
+		if r.master && MayHaveUniqueData(&s.View, new(r.own())) && a.saved != s.View.Epoch {
 			r.shut = true
 			w.inspect(a)
 			return
@@ -307,7 +307,7 @@ func (w *world) act(a *simAgent) {
 	case Fence:
 		r.fence()
 		w.inspect(a)
-	case Save:
+	case SaveUniqueData:
 		if !w.hasMaster(&s.View) {
 			return
 		}
@@ -327,12 +327,12 @@ func (w *world) act(a *simAgent) {
 		}
 		a.saved = s.View.Epoch
 		w.inspect(a)
-	case ShutOld:
+	case ShutOffOldMaster:
 		a.asked = s.View.Epoch
 		for _, o := range w.redis {
 			if o.addr == act.Addr && o.up && !o.hung && !o.blocked && w.chance(50) {
 				o.shut = true
-				a.oldShut = true
+				a.oldMasterShutOff = true
 			}
 		}
 	case HandOver:
@@ -341,7 +341,7 @@ func (w *world) act(a *simAgent) {
 		w.endGate(a)
 		w.killHung(a, &s, w.agent(act.Node).redis)
 		w.inspect(a)
-	case Refuse:
+	case RefuseCommand:
 		w.write(func() bool { return w.files[Paths("g").Cmd()].Rev == s.View.Cmd.Rev },
 			func(_ func(string, []byte), del func(string)) { del(Paths("g").Cmd()) })
 		w.catchUp(a)
@@ -417,18 +417,18 @@ func (w *world) bid(a *simAgent, s *Situation) {
 		return
 	}
 	w.inspect(a)
-	b := a.recorder.Bid(&s.View, &a.own)
+	b := a.recorder.Bid(&s.View, &a.local)
 	b.Session = a.session
 	b.Priority = 100
-	b.CantSave = a.own.Denied != ""
+	b.CantSave = a.local.DiskError != ""
 	r.mayLackWrites = a.syncedRunID != r.runID || r.partial
 	p := Paths("g")
 	current := func() bool { return w.files[p.Register()].Rev == s.View.Epoch && w.alive(a.session) }
 	done := w.write(current, func(set func(string, []byte), _ func(string)) {
 		set(p.Bid(s.View.Epoch, a.name), b.Encode())
 		n, _ := s.View.Node(a.name)
-		if h := a.floor; h.ReplID == s.View.Register.ReplID && (h.ReplID != n.Held.ReplID || h.Offset > n.Held.Offset) {
-			set(p.Held(a.name), h.Encode())
+		if h := a.floor; h.ReplID == s.View.Register.ReplID && (h.ReplID != n.Floor.ReplID || h.Offset > n.Floor.Offset) {
+			set(p.Floor(a.name), h.Encode())
 		}
 	})
 	if !done {
@@ -455,10 +455,10 @@ func (w *world) writeRegister(a *simAgent, s *Situation, act *Action) {
 	cmd := s.View.Cmd
 	done := w.write(func() bool {
 		ok := old.Rev == s.View.Epoch
-		for _, id := range act.Live {
+		for _, id := range act.LiveSessions {
 			ok = ok && w.alive(id)
 		}
-		for _, id := range act.Gone {
+		for _, id := range act.ExpiredSessions {
 			ok = ok && !w.alive(id)
 		}
 		if act.DropCmd && cmd != nil {
@@ -466,7 +466,7 @@ func (w *world) writeRegister(a *simAgent, s *Situation, act *Action) {
 		}
 		return ok
 	}, func(set func(string, []byte), del func(string)) {
-		for _, id := range act.Drop {
+		for _, id := range act.SessionsToEnd {
 			if w.sessions[id] != nil {
 				w.sessions[id].alive = false
 			}
@@ -531,7 +531,7 @@ func (w *world) handOver(a *simAgent, s *Situation, addr string) {
 	}
 	if !w.calm && w.chance(10) {
 		fail("the target was not reached")
-		recorded(a.recorder.Demoted(&a.own, w.info(r)))
+		recorded(a.recorder.Demoted(&a.local, w.info(r)))
 		return
 	}
 	t.shut = true
@@ -550,9 +550,9 @@ func (w *world) handOver(a *simAgent, s *Situation, addr string) {
 	switch {
 	case !a.up:
 	case w.current.ReplID == own.ReplID:
-		recorded(a.recorder.HandedOver(&a.own, &own, w.time()))
+		recorded(a.recorder.HandedOver(&a.local, &own, w.time()))
 	default:
 		recorded(a.recorder.UpdateOrigin(&s.View, &own))
-		recorded(a.recorder.Demoted(&a.own, w.info(r)))
+		recorded(a.recorder.Demoted(&a.local, w.info(r)))
 	}
 }

@@ -26,7 +26,7 @@ func TestNetwork(t *testing.T) {
 		{"flapping link", (*simUsers).flap},
 		{"outage of everything", (*simUsers).cutEverything},
 		{"quick reboot", (*simUsers).rebootQuickly},
-		{"lost host beside a saving server", (*simUsers).loseHostBesideSaving},
+		{"lost host beside a saving server", (*simUsers).failHostBesideSaving},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			failed := 0
@@ -88,7 +88,7 @@ func (u *simUsers) cutReplicasAndStall() {
 	u.block(true)
 	u.run(u.rng.IntN(u.ttl()), nil)
 	for _, a := range u.agents {
-		u.loseStore(a)
+		u.cutFromStore(a)
 	}
 	u.run(u.rng.IntN(began+u.ttl()-u.now+1), nil)
 	for _, a := range u.agents {
@@ -177,8 +177,8 @@ func (u *simUsers) rebootQuickly() {
 	u.expectFailover(began + u.ttl() + simSlack - u.now)
 }
 
-// loseHostBesideSaving cuts off the new master while the old one saves a copy of its data.
-func (u *simUsers) loseHostBesideSaving() {
+// failHostBesideSaving cuts off the new master while the old one saves a copy of its data.
+func (u *simUsers) failHostBesideSaving() {
 	old := u.m
 	u.kill(old.redis)
 	u.expectFailover(simSlack)

@@ -62,7 +62,7 @@ func (w *world) execute(r *simRedis, e entry) {
 	}
 	for _, a := range w.agents {
 		if a.redis == r && a.gate {
-			a.streamed = Held{ReplID: r.replid, Offset: r.offset()}
+			a.streamed = Position{ReplID: r.replid, Offset: r.offset()}
 		}
 	}
 }
@@ -193,22 +193,22 @@ func (w *world) beginCopy(r *simRedis) {
 func (w *world) boot(r *simRedis) {
 	*r = simRedis{
 		aof: w.logs, compacted: r.compacted, rewrites: r.rewrites, excess: r.halfCommand,
-		simPast: r.simPast,
-		fault:   r.fault,
-		hangsAt: r.hangsAt,
-		addr:    r.addr,
-		up:      true,
-		runID:   w.id(),
-		fenced:  true,
-		cut:     r.cut,
-		blocked: r.blocked,
-		log:     slices.Clone(r.disk),
-		replid:  fmt.Sprintf("r%d", w.id()),
-		disk:    r.disk,
-		diskID:  r.diskID,
-		second:  -1,
-		saved:   r.saved,
-		savedID: r.savedID,
+		simServerHistory: r.simServerHistory,
+		fault:            r.fault,
+		hangsAt:          r.hangsAt,
+		addr:             r.addr,
+		up:               true,
+		runID:            w.id(),
+		fenced:           true,
+		cut:              r.cut,
+		blocked:          r.blocked,
+		log:              slices.Clone(r.disk),
+		replid:           fmt.Sprintf("r%d", w.id()),
+		disk:             r.disk,
+		diskID:           r.diskID,
+		second:           -1,
+		saved:            r.saved,
+		savedID:          r.savedID,
 	}
 	switch {
 	case r.aof:

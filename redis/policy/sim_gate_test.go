@@ -89,7 +89,7 @@ func (w *world) acceptsWrites(a *simAgent) bool {
 func (w *world) openGate(a *simAgent) {
 	a.gate = true
 	a.gateSession = a.session
-	a.streamed = Held{ReplID: a.redis.replid, Offset: a.redis.offset()}
+	a.streamed = Position{ReplID: a.redis.replid, Offset: a.redis.offset()}
 	a.redis.shut = false
 	w.fitGate(a)
 	w.tendGate(a)
@@ -174,9 +174,9 @@ func (w *world) excused(a *simAgent) bool {
 	return a.paused && silent < w.conf.GateBound().Milliseconds()
 }
 
-// loseMaster changes the replicas and settings of a healthy group. Then it cuts off the
+// cutOffMaster changes the replicas and settings of a healthy group. Then it cuts off the
 // master's host, and perhaps its agent fails too.
-func (w *world) loseMaster() {
+func (w *world) cutOffMaster() {
 	w.heal()
 	if w.fail != "" {
 		return

@@ -64,10 +64,10 @@ func (w *world) stall(a *simAgent) {
 
 // checkStall verifies that a slow command alone closes no gate.
 func (w *world) checkStall(s Situation, act Action) {
-	if act.Kind != CloseGate || !s.Own.Slow {
+	if act.Kind != CloseGate || !s.Local.Slow {
 		return
 	}
-	s.Own.Up = true
+	s.Local.Up = true
 	if Decide(s).Kind != CloseGate {
 		w.fail = cmp.Or(w.fail, s.Name+" closes its gate because of a slow command")
 	}

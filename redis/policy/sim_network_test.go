@@ -106,13 +106,13 @@ func (w *world) askMaster(a *simAgent, v *View) {
 }
 
 // contact simulates what the pauser of package agent finds out.
-func (w *world) contact(a *simAgent, v *View) Contact {
+func (w *world) contact(a *simAgent, v *View) Connectivity {
 	m := a.redis
 	acknowledges := func(r *simRedis) bool { return r.up && !r.hung && r.linked && r.source == m.addr && r.reaches(m) }
 	if m.hung || slices.ContainsFunc(w.redis, acknowledges) {
 		a.replicaAt = w.now
 	}
-	c := Contact{NoReplica: w.now-a.replicaAt >= simAckLag}
+	c := Connectivity{NoReplica: w.now-a.replicaAt >= simAckLag}
 	if a.hasStore() || !c.NoReplica {
 		a.storeAt = w.now
 	}
@@ -123,10 +123,10 @@ func (w *world) contact(a *simAgent, v *View) Contact {
 }
 
 // pauseDoomed simulates pauser.run in package agent.
-func (w *world) pauseDoomed(a *simAgent, v *View, c Contact) {
-	s := Situation{View: *v, Name: a.name, SinceAuto: time.Hour}
+func (w *world) pauseDoomed(a *simAgent, v *View, c Connectivity) {
+	s := Situation{View: *v, Name: a.name, SinceAutoFailover: time.Hour}
 	s.View.Fresh = true
-	if a.gate && Doomed(s, c) {
+	if a.gate && ShouldPauseWrites(s, c) {
 		a.redis.pausedUntil = w.now + simPause
 	}
 }
@@ -154,9 +154,9 @@ func (w *world) requestPromises(a *simAgent, v *View, hurried bool) {
 	}
 }
 
-// loseStore cuts a host off from the store. The last heartbeat of its agent may be a third of the
+// cutFromStore cuts a host off from the store. The last heartbeat of its agent may be a third of the
 // TTL old, and the agent keeps a margin.
-func (w *world) loseStore(a *simAgent) {
+func (w *world) cutFromStore(a *simAgent) {
 	a.storeless = true
 	w.sessions[a.session].deadline -= w.ttl()/10 + w.rng.IntN(w.ttl()/3)
 }
@@ -164,7 +164,7 @@ func (w *world) loseStore(a *simAgent) {
 // isolate cuts a host off from everything.
 func (w *world) isolate(a *simAgent) {
 	w.logf("%s: its host is cut off", a.name)
-	w.loseStore(a)
+	w.cutFromStore(a)
 	a.redis.isolated = true
 }
 
@@ -182,8 +182,8 @@ func (w *world) reconnect(a *simAgent) {
 // publishOffsets lets the agents publish their offsets, which publish ignores.
 func (w *world) publishOffsets() {
 	for _, a := range w.agents {
-		if a.up && a.hasStore() && a.own.Up && a.stat.Offset != a.own.Offset {
-			a.stat.Offset = a.own.Offset
+		if a.up && a.hasStore() && a.local.Up && a.stat.Offset != a.local.Offset {
+			a.stat.Offset = a.local.Offset
 			w.writeStat(a)
 		}
 	}

@@ -47,14 +47,14 @@ var outages = []outage{
 	{name: "cut, sync", stop: (*world).cutPower, sync: 1, reasons: []reason{syncMode}, allowed: tornFiles},
 	{name: "cut near a rewrite", stop: cutAfter(rewriteFiles, 5000), reasons: []reason{unsettled}, allowed: tornFiles},
 	{name: "cut after a switch", stop: cutAfter((*world).command, 4000), reasons: []reason{unsettled}, allowed: tornFiles},
-	{name: "cut after a failover", stop: cutAfter(loseMasterHost, 8000), reasons: []reason{unsettled}, allowed: tornFiles},
+	{name: "cut after a failover", stop: cutAfter(powerOffMasterHost, 8000), reasons: []reason{unsettled}, allowed: tornFiles},
 	{name: "cut twice", stop: cutAfter(surviveCut, 5000), reasons: []reason{unsettled}, allowed: tornFiles},
 	{name: "cut without the agent", stop: cutAfter(stopMasterAgent, 3000), reasons: []reason{unsettled}, allowed: tornFiles},
 	{name: "half a command, then stop", stop: stopAfterHalfCommand, allowed: tornFiles},
 	{name: "cut, old disk", stop: cutAndRestoreDisk, allowed: tornFiles},
 	{name: "cut, old file", stop: cutAndRestoreFile, reasons: []reason{damaged}, allowed: tornFiles},
 
-	{name: "allowed by hand", stop: allowByHand(loseReplicaHost), allowed: tornFiles},
+	{name: "allowed by hand", stop: allowByHand(powerOffReplicaHost), allowed: tornFiles},
 	{name: "allowed by hand, no agent", stop: allowByHand(stopMasterAgent), allowed: tornFiles},
 	{name: "allowed by hand in a switch", stop: allowByHand(interruptSwitch), reasons: []reason{bypassed}, allowed: tornFiles},
 	{name: "promoted by hand", stop: byHand{followed: true}.promote, reasons: []reason{bypassed}, allowed: tornFiles},
@@ -136,9 +136,9 @@ func cutWithLate(host func(*world) *simAgent) func(*world) {
 }
 
 func cutTwo(w *world) {
-	loseReplicaHost(w)
+	powerOffReplicaHost(w)
 	w.pass(0, 299)
-	loseMasterHost(w)
+	powerOffMasterHost(w)
 }
 
 // cutAndRestoreDisk cuts the power. The master's disk then returns from a snapshot.
@@ -201,9 +201,9 @@ func rewriteFiles(w *world) {
 	}
 }
 
-func loseMasterHost(w *world) { w.powerOff(w.master()) }
+func powerOffMasterHost(w *world) { w.powerOff(w.master()) }
 
-func loseReplicaHost(w *world) {
+func powerOffReplicaHost(w *world) {
 	w.storeDown = true
 	w.powerOff(w.anyReplica())
 }
@@ -261,7 +261,7 @@ func (h byHand) promote(w *world) {
 	if h.unseen {
 		w.stopHosts(w.master())
 	} else {
-		loseMasterHost(w)
+		powerOffMasterHost(w)
 	}
 	w.pass(3000, 3000)
 	a := w.anyReplica()

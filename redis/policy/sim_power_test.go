@@ -21,7 +21,7 @@ func (w *world) start(a *simAgent) {
 	a.session = ""
 	a.dir.flush() // the previous agent keeps the directory locked until then
 	a.recorder = position.Open(a.name, a.dir)
-	a.floor = a.keptFloor
+	a.floor = a.storedFloor
 }
 
 // mayLeave simulates Agent.leave in package agent.
@@ -42,15 +42,15 @@ func (w *world) finish(a *simAgent) {
 	w.endGate(a)
 	a.redis.shut = true
 	w.inspect(a)
-	if v := w.view(a.version); a.own.Up {
+	if v := w.view(a.version); a.local.Up {
 		a.redis.unaware = a.redis.master && w.current.To == a.name && v.Register.To != a.name
-		recorded(a.recorder.UpdateOrigin(&v, &a.own))
-		recorded(a.recorder.Finish(&v, &a.own, w.info(a.redis)))
+		recorded(a.recorder.UpdateOrigin(&v, &a.local))
+		recorded(a.recorder.Finish(&v, &a.local, w.info(a.redis)))
 		if v.Register.Node == a.name && w.raiseFloor(a, true) {
 			h := a.floor
-			h.Stopped = v.Epoch
+			h.OrderlyStopEpoch = v.Epoch
 			w.publishFloor(a, h)
-			a.keptFloor = a.floor
+			a.storedFloor = a.floor
 		}
 	}
 	if s := w.sessions[a.session]; s != nil {

@@ -52,7 +52,7 @@ func (w *world) raiseFloor(a *simAgent, final bool) bool {
 	if reg := &w.current; !reg.Writable() || reg.RunID != fmt.Sprint(r.runID) || reg.ReplID != r.replid {
 		return false
 	}
-	now := Held{ReplID: r.replid, Offset: r.offset(), Empty: r.keys() == 0}
+	now := Position{ReplID: r.replid, Offset: r.offset(), Empty: r.keys() == 0}
 	for now.Offset > w.current.StartOffset && r.log[r.base+int(now.Offset)-1].op() == opPing {
 		now.Offset--
 	}
@@ -69,7 +69,7 @@ func (w *world) raiseFloor(a *simAgent, final bool) bool {
 	a.next, a.nextAt = now, w.now
 	a.floor = floor
 	if w.storeDown {
-		a.keptFloor = floor
+		a.storedFloor = floor
 	}
 	// A master that is confirmed after a restore keeps its history, and starts above its old floor.
 	w.floorLog = slices.Clone(r.log[:r.base+int(max(floor.Offset, w.current.StartOffset))])
@@ -77,8 +77,8 @@ func (w *world) raiseFloor(a *simAgent, final bool) bool {
 	return floor == now
 }
 
-func (w *world) publishFloor(a *simAgent, floor Held) {
-	path := Paths("g").Held(a.name)
+func (w *world) publishFloor(a *simAgent, floor Position) {
+	path := Paths("g").Floor(a.name)
 	if value := floor.Encode(); !slices.Equal(w.files[path].Value, value) {
 		w.write(nil, func(set func(string, []byte), _ func(string)) { set(path, value) })
 	}

@@ -139,7 +139,7 @@ func (w *world) run(steps int) {
 		case w.restarts:
 			w.randomRestartStep()
 		case w.cuts:
-			w.loseMaster()
+			w.cutOffMaster()
 		case w.hosts:
 			w.randomHostStep()
 		case w.stale:
@@ -332,7 +332,7 @@ func (w *world) heal() {
 	v := w.latest()
 	for _, a := range w.agents {
 		act := Decide(w.situation(a))
-		w.logf("%s: %s %s; %+v", a.name, act.Kind, act.Why, a.own)
+		w.logf("%s: %s %s; %+v", a.name, act.Kind, act.Why, a.local)
 	}
 	w.logf("bids %+v, command %+v, register %+v", v.Bids, v.Cmd, v.Register)
 	w.fail = "the group does not settle: " + string(v.Register.State) + " " + v.Register.Node

@@ -72,8 +72,8 @@ func TestManualNamesEachWait(t *testing.T) {
 // settleTime is the time that the manual gives an agent to record a file.
 const settleTime = 10_000
 
-// simPast describes the life of a server since it last joined a master. It outlasts a restart.
-type simPast struct {
+// simServerHistory describes the life of a server since it last joined a master. It outlasts a restart.
+type simServerHistory struct {
 	history string // the last one that its agent has seen
 	watched int    // for how long its agent has seen it in that history, without a rewrite
 	seenAt  int
@@ -89,9 +89,9 @@ type simPast struct {
 func (w *world) watch(a *simAgent) {
 	r := a.redis
 	switch {
-	case a.own.Source.Restarted() || !r.master && !r.linked:
+	case a.local.Source.Restarted() || !r.master && !r.linked:
 	case r.history != r.replid || r.rewriteEnds != 0 || r.damaged:
-		r.simPast = simPast{history: r.replid, seenAt: w.now, promoted: r.promoted && r.master}
+		r.simServerHistory = simServerHistory{history: r.replid, seenAt: w.now, promoted: r.promoted && r.master}
 	default:
 		r.watched += min(w.now-r.seenAt, simLook)
 		r.seenAt = w.now
@@ -182,7 +182,7 @@ var advisedServer = regexp.MustCompile(`doozer redis promote (n\d)`)
 // judgeAdvice judges what status says about the current election.
 func (w *world) judgeAdvice() {
 	v := w.latest()
-	for _, c := range []Choice{Elect(&v, 0, 0), Elect(&v, Forever, Forever)} {
+	for _, c := range []ElectionResult{Elect(&v, 0, 0), Elect(&v, Forever, Forever)} {
 		if m := advisedServer.FindStringSubmatch(c.Why); m != nil && w.isBehind(w.agent(m[1]).redis, w.bidders(&v)) {
 			w.report(worseAdvised, "%s", c.Why)
 		}
@@ -253,11 +253,11 @@ func (w *world) judgeSave(a *simAgent, v *View) {
 	r := a.redis
 	switch {
 	case r.keys() == 0, len(onlyIn(r, w.agent(v.Register.Node).redis)) > 0:
-	case Ahead(v, &a.own) != nil && r.backlog: // it saves only the last commands
-	case Ahead(v, &a.own) != nil, r.unaware:
+	case DivergedAt(v, &a.local) != nil && r.backlog: // it saves only the last commands
+	case DivergedAt(v, &a.local) != nil, r.unaware:
 		w.report(listedCopy, "%s", a.name)
 	default:
-		w.report(needlessCopy, "%s, with %+v and %+v after %+v", a.name, a.own, a.dir.files, v.History)
+		w.report(needlessCopy, "%s, with %+v and %+v after %+v", a.name, a.local, a.dir.files, v.History)
 	}
 }
 

@@ -25,7 +25,7 @@ const simLook = 500 // the longest time between two checks of a Redis by its age
 type simRedis struct {
 	simCount
 	simFile
-	simPast
+	simServerHistory
 	addr            string
 	up, hung        bool
 	ending          bool // it accepts no writes and exits soon
@@ -83,14 +83,14 @@ type simAgent struct {
 	up, paused                   bool
 	session                      string
 	version                      int // of the store that the agent sees
-	own                          Own
+	local                        RedisState
 	seenEpoch                    int64
 	since, bidSince              int
 	saved, asked                 int64
 	saveEnds                     int // the end of a save that keeps its loop busy
 	failed                       int64
 	failReason                   string
-	oldShut                      bool
+	oldMasterShutOff             bool
 	syncedRunID, registeredRunID int
 	stat                         Stat
 	killed                       int
@@ -98,12 +98,12 @@ type simAgent struct {
 	gateSession                  string
 	conf                         Conf // as its gate last saw it
 	gateSize, lastAck            int
-	streamed                     Held // the position that its last gate has received
+	streamed                     Position // the position that its last gate has received
 	occupant                     Occupant
 	leaving, started             bool
-	next                         Held // becomes the floor
+	next                         Position // becomes the floor
 	nextAt                       int
-	floor, keptFloor             Held // in memory and on disk
+	floor, storedFloor           Position // in memory and on disk
 	dir                          *simDir
 	recorder                     *position.Recorder
 }
@@ -210,26 +210,26 @@ func (r *simRedis) offset() int64 {
 	return int64(len(r.log) - r.base)
 }
 
-func (r *simRedis) own() Own {
-	return Own{
-		Up:      true,
-		Loading: r.loading,
-		RunID:   fmt.Sprint(r.runID),
-		Master:  r.master,
-		Follows: r.source,
-		Fenced:  r.fenced && !r.master,
-		Log:     r.aof,
-		Backlog: r.backlog,
-		ReplID:  r.replid,
-		ReplID2: r.replid2,
-		Offset:  r.offset(),
-		Second:  r.second,
-		Partial: r.partial,
-		Live:    r.attached && !r.partial,
-		Ending:  r.ending,
-		Denied:  map[bool]string{true: "MISCONF"}[r.denied || r.failing],
-		Keys:    r.keys(),
-		Link:    map[bool]string{true: "up", false: "down"}[r.linked],
+func (r *simRedis) own() RedisState {
+	return RedisState{
+		Up:               true,
+		Loading:          r.loading,
+		RunID:            fmt.Sprint(r.runID),
+		Master:           r.master,
+		MasterAddr:       r.source,
+		Fenced:           r.fenced && !r.master,
+		AOFEnabled:       r.aof,
+		HasBacklog:       r.backlog,
+		ReplID:           r.replid,
+		ReplID2:          r.replid2,
+		Offset:           r.offset(),
+		SecondReplOffset: r.second,
+		CopyIncomplete:   r.partial,
+		DataInMemory:     r.attached && !r.partial,
+		ShuttingDown:     r.ending,
+		DiskError:        map[bool]string{true: "MISCONF"}[r.denied || r.failing],
+		Keys:             r.keys(),
+		Link:             map[bool]string{true: "up", false: "down"}[r.linked],
 	}
 }
 

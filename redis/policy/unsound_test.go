@@ -11,15 +11,15 @@ import (
 // withUnsound returns the situation of the master a, of whose replicas b and c the named ones
 // have dropped writes. Otherwise b would be its successor.
 func withUnsound(names string) Situation {
-	s := Situation{Name: "a", Session: "sa", Valid: true, SinceAuto: time.Hour}
-	s.Own = Own{Up: true, Master: true, RunID: "ra", ReplID: "r", GateOpen: true}
+	s := Situation{Name: "a", Session: "sa", SessionValid: true, SinceAutoFailover: time.Hour}
+	s.Local = RedisState{Up: true, Master: true, RunID: "ra", ReplID: "r", GateOpen: true}
 	s.View = View{Epoch: 7, Conf: NewConf(3), HasConf: true, MasterAlive: true, Fresh: true,
 		Register: Register{State: Running, Node: "a", Session: "sa", RunID: "ra", ReplID: "r"}}
 	for _, name := range []string{"a", "b", "c"} {
 		n := NodeView{Name: name, Session: "s" + name, Priority: 100, Alive: true}
-		n.Stat = Stat{Role: RoleReplica, Link: "up", Whole: true, ReplID: "r"}
+		n.Stat = Stat{Role: RoleReplica, Link: "up", CopyComplete: true, ReplID: "r"}
 		if strings.Contains(names, name) {
-			n.Stat.Unsound = "dropped"
+			n.Stat.DroppedWrites = "dropped"
 			n.Stat.Note = "dropped"
 		}
 		s.View.Nodes = append(s.View.Nodes, n)
@@ -30,9 +30,9 @@ func withUnsound(names string) Situation {
 
 func TestUnsoundSuccessor(t *testing.T) {
 	ask := func(s *Situation) { s.View.Cmd = &Cmd{Verb: VerbSwitch, Epoch: 7} }
-	leave := func(s *Situation) { s.Leaving = true }
-	end := func(s *Situation) { s.Own.Ending = true }
-	deny := func(s *Situation) { s.Own.Denied, s.Own.GateOpen = "MISCONF", false }
+	leave := func(s *Situation) { s.AgentStopping = true }
+	end := func(s *Situation) { s.Local.ShuttingDown = true }
+	deny := func(s *Situation) { s.Local.DiskError, s.Local.GateOpen = "MISCONF", false }
 	for _, tt := range []struct {
 		name, unsound string
 		change        func(*Situation)
@@ -61,7 +61,7 @@ func TestUnsoundSuccessor(t *testing.T) {
 		if act := Decide(s); act.Kind != HandOver {
 			t.Errorf("%s: then %s: %s", tt.name, act.Kind, act.Why)
 		}
-		if lost := s.HandedOver(s.Own).Hist.Lost; (len(lost) > 0) != strings.Contains(tt.unsound, tt.want) {
+		if lost := s.HandedOver(s.Local).Hist.Lost; (len(lost) > 0) != strings.Contains(tt.unsound, tt.want) {
 			t.Errorf("%s: the history has the losses %v", tt.name, lost)
 		}
 	}
@@ -70,7 +70,7 @@ func TestUnsoundSuccessor(t *testing.T) {
 func TestTargetDropsWritesDuringASwitch(t *testing.T) {
 	for unsound, cause := range map[string]Cause{"bc": CauseSwitch, "b": ""} {
 		s := withUnsound(unsound)
-		s.View.Register = s.switchTo("b", "").because(cause).Next
+		s.View.Register = s.switchTo("b", "").withCause(cause).Next
 		if act := Decide(s); act.Next.State != Running {
 			t.Errorf("cause %q: %s", cause, act.Kind)
 		}
@@ -96,7 +96,7 @@ func TestElectionWithOnlyAnUnsoundBid(t *testing.T) {
 	s := withUnsound("b")
 	v := &s.View
 	v.Register = s.startElection("", true).Next
-	v.Bids = []Bid{{Node: "b", Session: "sb", ReplID: "r", Live: true, Keys: 3, Unsound: true}}
+	v.Bids = []Bid{{Node: "b", Session: "sb", ReplID: "r", DataInMemory: true, Keys: 3, DroppedWrites: true}}
 	if c := Elect(v, v.Conf.Bid(), v.Conf.Bid()); c.Winner != nil {
 		t.Error("it did not wait for the sound replica")
 	}
@@ -110,7 +110,7 @@ func TestElectionWithOnlyAnUnsoundBid(t *testing.T) {
 // The master a has stepped down, and wins again unless the election ends while it abstains.
 func TestUnsoundBidAfterAStepDown(t *testing.T) {
 	bid := func(name string, unsound bool) Bid {
-		return Bid{Node: name, Session: "s" + name, ReplID: "r", Priority: 100, Live: true, Keys: 3, Unsound: unsound}
+		return Bid{Node: name, Session: "s" + name, ReplID: "r", Priority: 100, DataInMemory: true, Keys: 3, DroppedWrites: unsound}
 	}
 	for _, tt := range []struct {
 		name  string
@@ -128,10 +128,10 @@ func TestUnsoundBidAfterAStepDown(t *testing.T) {
 		v.Register = s.stepDown().Next
 		v.Bids = tt.bids
 		wait := Elect(v, v.Conf.Bid(), v.Conf.Bid()).Wait
-		s.Since = v.Conf.Bid() + wait
-		c := Elect(v, s.Since, s.Since)
+		s.SinceEpoch = v.Conf.Bid() + wait
+		c := Elect(v, s.SinceEpoch, s.SinceEpoch)
 		if (wait > 0) != tt.waits || !s.abstains() || c.Winner == nil || c.Winner.Node != tt.want {
-			t.Errorf("%s: after %v, the result is %+v", tt.name, s.Since, c)
+			t.Errorf("%s: after %v, the result is %+v", tt.name, s.SinceEpoch, c)
 		}
 	}
 }

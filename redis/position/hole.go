@@ -14,17 +14,17 @@ type Hole struct {
 }
 
 // HasHole reports whether the file of the process o may have a hole.
-func (r *Recorder) HasHole(o *policy.Own) bool {
+func (r *Recorder) HasHole(o *policy.RedisState) bool {
 	return r.hole != Hole{} && r.hole.RunID == o.RunID
 }
 
 // observe is called with each Info.
-func (h *Hole) observe(o *policy.Own, in Info) {
+func (h *Hole) observe(o *policy.RedisState, in Info) {
 	rewritten := in.Rewrites > h.Rewrites && in.Rewritten && !in.Rewriting
 	switch {
-	case o.Log && in.Failing:
+	case o.AOFEnabled && in.Failing:
 		*h = Hole{RunID: o.RunID, Rewrites: in.Rewrites}
-	case !o.Log, h.RunID != o.RunID, rewritten:
+	case !o.AOFEnabled, h.RunID != o.RunID, rewritten:
 		*h = Hole{}
 	default:
 		h.Rewrites = min(h.Rewrites, in.Rewrites) // CONFIG RESETSTAT resets the counter

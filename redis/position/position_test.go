@@ -35,7 +35,7 @@ type master struct {
 	*Recorder
 	dir  memDir
 	view failover.View
-	own  policy.Own
+	own  policy.RedisState
 	in   Info
 }
 
@@ -43,7 +43,7 @@ type master struct {
 func newMaster() *master {
 	m := &master{
 		view: failover.View{Register: failover.Register{State: failover.Running, Node: "a"}},
-		own:  policy.Own{RunID: "1", Master: true, GateOpen: true, Log: true, ReplID: "x", Offset: 100, Keys: 1},
+		own:  policy.RedisState{RunID: "1", Master: true, GateOpen: true, AOFEnabled: true, ReplID: "x", Offset: 100, Keys: 1},
 		in:   Info{At: time.Unix(0, 0), Size: 500, BaseSize: 88},
 	}
 	m.Recorder = Open("a", &m.dir)
@@ -62,7 +62,7 @@ func (m *master) look(d time.Duration) Record {
 // restart returns the bid of the next process, whose file has the given size.
 func (m *master) restart(size int64) failover.Bid {
 	r := Open("a", &m.dir)
-	own := policy.Own{RunID: "2", Source: failover.SourceUncheckedFile, Log: true, Keys: 1}
+	own := policy.RedisState{RunID: "2", Source: failover.SourceUncheckedFile, AOFEnabled: true, Keys: 1}
 	r.Recall(&own, Info{Size: size}, nil)
 	return r.Bid(&m.view, &own)
 }
@@ -86,18 +86,18 @@ func TestFailingFile(t *testing.T) {
 	m.in.Failing = true
 	m.own.Offset = 200
 	m.look(syncTime)
-	next := policy.Own{ReplID: "y", Second: 201}
+	next := policy.RedisState{ReplID: "y", SecondReplOffset: 201}
 	m.HandedOver(&m.own, &next, m.in.At)
 	m.Demoted(&m.own, m.in)
-	if b := m.restart(500); b.Source != failover.SourceFailedFile || b.HeldID != "x" || b.HeldOffset != 100 {
+	if b := m.restart(500); b.Source != failover.SourceFailedFile || b.RecordedReplID != "x" || b.RecordedOffset != 100 {
 		t.Errorf("while Redis can't write its file, the bid is %+v", b)
 	}
 	m.in.Failing = false
 	m.in.Size = 900
-	if p := m.look(syncTime); !p.Old {
+	if p := m.look(syncTime); !p.FileIsOutdated {
 		t.Errorf("before Redis has had time to sync, the record is %+v", p)
 	}
-	if p := m.look(syncTime); p.Old || p.Offset != 200 || p.Size != 900 {
+	if p := m.look(syncTime); p.FileIsOutdated || p.Offset != 200 || p.Size != 900 {
 		t.Errorf("afterwards, the record is %+v", p)
 	}
 }
@@ -125,7 +125,7 @@ func TestFailureAtDemotion(t *testing.T) {
 	m := newMaster()
 	m.in.Failing = true
 	m.Demoted(&m.own, m.in)
-	if p := Load[Record](&m.dir, RecordFile); p.Final {
+	if p := Load[Record](&m.dir, RecordFile); p.OrderlyStop {
 		t.Errorf("the record is %+v", p)
 	}
 }
@@ -134,24 +134,24 @@ func TestFailureAtDemotion(t *testing.T) {
 func TestLateFinalRecord(t *testing.T) {
 	m := newMaster()
 	m.dir.late = true
-	m.own.Ending = true
+	m.own.ShuttingDown = true
 	m.look(time.Second)
-	m.own.Ending = false
+	m.own.ShuttingDown = false
 	m.own.GateOpen = false
 	m.look(time.Second)
 	withdrawal := string(m.dir.wanted)
 	m.own.Offset++
 	m.look(time.Second)
-	if !m.Correcting() || m.Denied(&m.own) != "" || string(m.dir.wanted) != withdrawal {
-		t.Errorf("Correcting is %t, Denied %q, and the next record %s", m.Correcting(), m.Denied(&m.own), m.dir.wanted)
+	if !m.CorrectionPending() || m.DiskError(&m.own) != "" || string(m.dir.wanted) != withdrawal {
+		t.Errorf("Correcting is %t, Denied %q, and the next record %s", m.CorrectionPending(), m.DiskError(&m.own), m.dir.wanted)
 	}
 	m.dir.err = stall.ErrStalled
 	m.look(time.Second)
-	if m.Denied(&m.own) == "" || m.Denied(&policy.Own{Hung: true}) != "" {
+	if m.DiskError(&m.own) == "" || m.DiskError(&policy.RedisState{Hung: true}) != "" {
 		t.Error("a stall must deny writes, but is no reason for a Redis that hangs")
 	}
 	m.dir = memDir{stored: m.dir.wanted}
-	if m.Correcting() {
+	if m.CorrectionPending() {
 		t.Error("the gate waits although the record has landed")
 	}
 }
@@ -167,28 +167,28 @@ func TestNewMasterOnBadDisk(t *testing.T) {
 		m.dir.err = tt.err
 		m.own.ReplID = tt.history
 		m.look(syncTime)
-		if why := m.Denied(&m.own); (why != "") != tt.denied {
+		if why := m.DiskError(&m.own); (why != "") != tt.denied {
 			t.Errorf("%+v: Denied = %q", tt, why)
 		}
 	}
 }
 
 func TestExcess(t *testing.T) {
-	loaded := policy.Own{RunID: "2", Log: true, Fenced: true}
+	loaded := policy.RedisState{RunID: "2", AOFEnabled: true, Fenced: true}
 	for _, tt := range []struct {
 		name  string
-		own   policy.Own
+		own   policy.RedisState
 		later Info
 		want  int64
 	}{
 		{"a truncated file", loaded, Info{Size: 700, BaseSize: 88}, 600},
 		{"a rewrite", loaded, Info{Size: 700, BaseSize: 300}, 700},
 		{"a rewrite of the same data", loaded, Info{Size: 88, BaseSize: 88}, 88},
-		{"a file that may be growing", policy.Own{RunID: "2", Log: true}, Info{Size: 700, BaseSize: 88}, 700},
-		{"a file that has shrunk since its record", policy.Own{RunID: "1", Log: true, Fenced: true}, Info{Size: 700, BaseSize: 88}, 700},
+		{"a file that may be growing", policy.RedisState{RunID: "2", AOFEnabled: true}, Info{Size: 700, BaseSize: 88}, 700},
+		{"a file that has shrunk since its record", policy.RedisState{RunID: "1", AOFEnabled: true, Fenced: true}, Info{Size: 700, BaseSize: 88}, 700},
 	} {
 		r := Open("a", &newMaster().dir)
-		r.Measure(&tt.own, Info{Size: 600, BaseSize: 88}, func() (int64, bool) { return 500, true })
+		r.MeasureExcess(&tt.own, Info{Size: 600, BaseSize: 88}, func() (int64, bool) { return 500, true })
 		if got := r.withoutExcess(&tt.own, tt.later).Size; got != tt.want {
 			t.Errorf("%s: the size is %d, want %d", tt.name, got, tt.want)
 		}
@@ -200,7 +200,7 @@ func TestNothingToRecord(t *testing.T) {
 	var dir memDir
 	r := Open("a", &dir)
 	v := failover.View{Register: failover.Register{ReplID: "y"}}
-	own := policy.Own{Master: true, ReplID: "y", ReplID2: "x"}
+	own := policy.RedisState{Master: true, ReplID: "y", ReplID2: "x"}
 	r.Update(&v, &own, Info{})
 	r.UpdateOrigin(&v, &own)
 	if dir.wanted != nil {

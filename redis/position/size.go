@@ -2,7 +2,7 @@ package position
 
 import "time"
 
-// Info has the facts about Redis that a Recorder needs, and a policy.Own lacks.
+// Info has the facts about Redis that a Recorder needs, and a policy.RedisState lacks.
 type Info struct {
 	// At is the time at which the agent has asked Redis.
 	At time.Time
@@ -31,32 +31,32 @@ type Info struct {
 // syncTime is the time within which Redis syncs a write to its append-only file.
 const syncTime = 2 * time.Second
 
-// logSize follows the size of an append-only file.
-type logSize struct {
+// aofSize follows the size of an append-only file.
+type aofSize struct {
 	synced int64 // a size that Redis has had time to sync; zero if there is none
 	seen   int64 // the size at the time at
 	at     time.Time
 	final  bool // the file gets no more writes, and synced is its whole size
-	noBase bool // see Record.NoBase
+	noBase bool // see Record.SizeOmitsBase
 	// behind reports that Redis has failed to write the file, and has not had the time since
 	// to sync what it was holding back.
 	behind bool
 }
 
 // observe is called with each Info. final reports that Redis accepts no more writes.
-func (l *logSize) observe(in Info, final bool) {
-	behind := l.behind
+func (s *aofSize) observe(in Info, final bool) {
+	behind := s.behind
 	switch {
 	case in.Rewriting, in.Failing:
-		*l = logSize{} // after a rewrite, the file may be smaller
+		*s = aofSize{} // after a rewrite, the file may be smaller
 	case final:
 		size := in.Size + in.Buffered
-		*l = logSize{synced: size, seen: size, at: in.At, noBase: in.BaseSize == 0}
-	case in.Size < l.seen:
-		*l = logSize{seen: in.Size, at: in.At}
-	case in.At.Sub(l.at) >= syncTime:
-		*l = logSize{synced: l.seen, seen: in.Size, at: in.At}
+		*s = aofSize{synced: size, seen: size, at: in.At, noBase: in.BaseSize == 0}
+	case in.Size < s.seen:
+		*s = aofSize{seen: in.Size, at: in.At}
+	case in.At.Sub(s.at) >= syncTime:
+		*s = aofSize{synced: s.seen, seen: in.Size, at: in.At}
 	}
-	l.final = final
-	l.behind = in.Failing || behind && l.synced == 0
+	s.final = final
+	s.behind = in.Failing || behind && s.synced == 0
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/doozer-store/doozer/client/failover"
 )
 
-// given is the promise that an agent has given to the master. It is safe for
+// givenPromise is the promise that an agent has given to the master. It is safe for
 // concurrent use.
-type given struct {
+type givenPromise struct {
 	mu    sync.Mutex // guards the fields below
 	until time.Time
 	// replacing reports that the agent is writing the register in place of the
@@ -26,50 +26,50 @@ type given struct {
 	closed bool
 	// lastEpoch and lastSeq identify the last authenticated request.
 	lastEpoch, lastSeq int64
-	// successor reports that the previous agent of this node can't be running any
+	// prevAgentExited reports that the previous agent of this node can't be running any
 	// more.
-	successor bool
+	prevAgentExited bool
 }
 
-// hold extends the promise to a time from now, unless it already lasts longer.
-func (h *given) hold(d time.Duration) {
-	if d > time.Until(h.until) {
-		h.until = time.Now().Add(d)
+// extend extends the promise to a time from now, unless it already lasts longer.
+func (g *givenPromise) extend(d time.Duration) {
+	if d > time.Until(g.until) {
+		g.until = time.Now().Add(d)
 	}
 }
 
-// held reports whether a promise is in force.
-func (h *given) held() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return time.Now().Before(h.until)
+// inForce reports whether a promise is in force.
+func (g *givenPromise) inForce() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return time.Now().Before(g.until)
 }
 
 // begin prevents new promises until end is called. It returns false if a promise is
 // in force.
-func (h *given) begin() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.replacing = !time.Now().Before(h.until)
-	return h.replacing
+func (g *givenPromise) begin() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.replacing = !time.Now().Before(g.until)
+	return g.replacing
 }
 
 // end permits promises again, except in the given epoch if the master may have been
 // replaced. err is the error of the write.
-func (h *given) end(epoch int64, err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.replacing = false
+func (g *givenPromise) end(epoch int64, err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.replacing = false
 	if !errors.Is(err, client.ErrRevMismatch) {
-		h.replaced = epoch
+		g.replaced = epoch
 	}
 }
 
 // close prevents any further promise.
-func (h *given) close() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.closed = true
+func (g *givenPromise) close() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.closed = true
 }
 
 // resume is called when the agent starts. The previous process may have promised not
@@ -78,14 +78,14 @@ func (p *Peer) resume(v *failover.View) {
 	p.given.mu.Lock()
 	defer p.given.mu.Unlock()
 	n, known := v.Node(p.cfg.Name)
-	p.given.successor = !known || n.Instance == p.cfg.Instance
+	p.given.prevAgentExited = !known || n.Instance == p.cfg.Instance
 	if m, ok := v.Node(v.Register.Node); ok && m.Name != p.cfg.Name && elects(&m, p.cfg.Name) {
-		p.given.hold(longest(v, &m))
+		p.given.extend(longestPromise(v, &m))
 	}
 }
 
-// longest returns the longest promise that the master m may request.
-func longest(v *failover.View, m *failover.NodeView) time.Duration {
+// longestPromise returns the longest promise that the master m may request.
+func longestPromise(v *failover.View, m *failover.NodeView) time.Duration {
 	return max(v.Conf.TTL(), time.Duration(m.TTLms)*time.Millisecond)
 }
 
@@ -93,7 +93,7 @@ func longest(v *failover.View, m *failover.NodeView) time.Duration {
 // names of all nodes, or "" if the group is not failsafe.
 func (p *Peer) Electors(v *failover.View) string {
 	p.given.mu.Lock()
-	p.given.successor = true
+	p.given.prevAgentExited = true
 	p.given.mu.Unlock()
 	if !v.Conf.Failsafe {
 		return ""
@@ -117,7 +117,7 @@ func (p *Peer) MayReplace(v *failover.View) bool {
 		return true
 	case m.Name == p.cfg.Name:
 		// An agent with another directory may run on another host than the master.
-		return p.given.successor
+		return p.given.prevAgentExited
 	}
 	return elects(&m, p.cfg.Name)
 }
@@ -153,7 +153,7 @@ func (p *Peer) promise(m *message, proven bool) string {
 		return "the request is for another server"
 	case p.given.lastEpoch == m.Epoch && m.Seq <= p.given.lastSeq:
 		return "an old request"
-	case m.ForMs > longest(&v, &master).Milliseconds():
+	case m.ForMs > longestPromise(&v, &master).Milliseconds():
 		return "the request is for longer than ttl_ms"
 	case p.cfg.IsMaster():
 		return "its Redis is a master too"
@@ -161,7 +161,7 @@ func (p *Peer) promise(m *message, proven bool) string {
 		return "its agent can't write to --dir"
 	}
 	p.given.lastEpoch, p.given.lastSeq = m.Epoch, m.Seq
-	p.given.hold(time.Duration(m.ForMs) * time.Millisecond)
+	p.given.extend(time.Duration(m.ForMs) * time.Millisecond)
 	p.cfg.Floor(m.Floor)
 	return ""
 }

@@ -26,7 +26,7 @@ type message struct {
 	ForMs int64 `json:"for_ms"`
 	// Floor is the position that the next master must have reached. The master can't
 	// publish it in the store during an outage.
-	Floor failover.Held `json:"floor,omitzero"`
+	Floor failover.Position `json:"floor,omitzero"`
 	// To is the node that receives the request. Seq grows with each request of a
 	// master, so that old requests can't be replayed. Nonce makes each request
 	// unique.

@@ -49,12 +49,12 @@ func TestElectors(t *testing.T) {
 		}
 		p := &Peer{cfg: Config{Name: tt.name, Instance: "i"}}
 		p.resume(&v)
-		if promised := p.Held(); promised != (tt.name == "b") {
+		if promised := p.IsBound(); promised != (tt.name == "b") {
 			t.Errorf("%s: promised at its start: %v", tt.what, promised)
 		}
 		p.given.until = time.Time{}
 		if tt.promised {
-			p.given.hold(time.Hour)
+			p.given.extend(time.Hour)
 		}
 		if got := p.MayReplace(&v); got != tt.want {
 			t.Errorf("%s: %v", tt.what, got)
@@ -107,7 +107,7 @@ func newPromisers(t *testing.T) *promisers {
 		t.Cleanup(func() { f.Close() })
 		*peer = New(Config{
 			Store: st, Follower: f, Group: "g", Name: name, Logger: slog.New(slog.DiscardHandler),
-			IsMaster: func() bool { return false }, Floor: func(h failover.Held) failover.Held { return h },
+			IsMaster: func() bool { return false }, Floor: func(h failover.Position) failover.Position { return h },
 		})
 		(*peer).given.until = time.Time{} // the promise that an agent assumes at its start
 		(*peer).secret.read(t.Context())
@@ -161,7 +161,7 @@ func TestForgedPromises(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if !p.b.Held() {
+	if !p.b.IsBound() {
 		t.Error("b holds no promise")
 	}
 	for _, tt := range []struct {
@@ -192,7 +192,7 @@ func TestForgedPromises(t *testing.T) {
 			t.Errorf("%s: %v, want %q", tt.name, err, tt.why)
 		}
 	}
-	if p.c.Held() {
+	if p.c.IsBound() {
 		t.Error("c holds a promise")
 	}
 	if err := p.ask(b.ServeHTTP); err != nil {

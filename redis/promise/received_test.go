@@ -17,7 +17,7 @@ func TestReport(t *testing.T) {
 		{"+----", true},
 		{"----+", false},
 	} {
-		s := &received{cfg: &Config{Logger: slog.New(slog.DiscardHandler)}}
+		s := &receivedPromises{cfg: &Config{Logger: slog.New(slog.DiscardHandler)}}
 		for _, result := range tt.results {
 			if result == '+' {
 				s.report(nil)

@@ -53,15 +53,15 @@ var (
 	ErrProtocol = errors.New("not the replication protocol")
 )
 
-// Refusal is the text of an error reply of Redis. It wraps ErrRefused.
-type Refusal string
+// ErrorReply is the text of an error reply of Redis. It wraps ErrRefused.
+type ErrorReply string
 
-func (r Refusal) Error() string { return ErrRefused.Error() + ": " + string(r) }
-func (r Refusal) Unwrap() error { return ErrRefused }
+func (e ErrorReply) Error() string { return ErrRefused.Error() + ": " + string(e) }
+func (e ErrorReply) Unwrap() error { return ErrRefused }
 
-// Is reports whether target is ErrLogin, and r is such a reply.
-func (r Refusal) Is(target error) bool {
-	code, text, _ := strings.Cut(string(r), " ")
+// Is reports whether target is ErrLogin, and e is such a reply.
+func (e ErrorReply) Is(target error) bool {
+	code, text, _ := strings.Cut(string(e), " ")
 	needless := code == "ERR" && strings.Contains(text, "without any password configured")
 	return target == ErrLogin && (code == "WRONGPASS" || code == "NOAUTH" || needless)
 }
@@ -234,7 +234,7 @@ func (c *Conn) reply() (string, error) {
 	case line == "":
 		return "", fmt.Errorf("%w: an empty line", ErrProtocol)
 	case line[0] == '-':
-		return "", Refusal(line[1:])
+		return "", ErrorReply(line[1:])
 	case line[0] == '+' || line[0] == ':':
 		return line[1:], nil
 	case line[0] == '$':
@@ -373,7 +373,7 @@ func (c *Conn) psync(replid string, offset int64) (string, error) {
 		return "", fmt.Errorf("PSYNC: %w", err)
 	}
 	if line[0] == '-' {
-		return "", fmt.Errorf("PSYNC: %w", Refusal(line[1:]))
+		return "", fmt.Errorf("PSYNC: %w", ErrorReply(line[1:]))
 	}
 	return line[1:], nil
 }

@@ -39,7 +39,7 @@ func Copy(ctx context.Context, t Target, w io.Writer) (size int64, err error) {
 // copyAll requests a full copy, and writes it to w. Redis may first save its data for many
 // minutes. It sends an empty line every second meanwhile, so only silence is a timeout.
 func (c *Conn) copyAll(w io.Writer) (size int64, err error) {
-	c.r = bufio.NewReader(patient{c.c, c.r})
+	c.r = bufio.NewReader(idleTimeoutReader{c.c, c.r})
 	line, err := c.psync("", 0)
 	if err == nil && !strings.HasPrefix(line, "FULLRESYNC ") {
 		err = fmt.Errorf("PSYNC: %w: %.80q", ErrProtocol, line)
@@ -60,15 +60,15 @@ func (c *Conn) copyAll(w io.Writer) (size int64, err error) {
 	return io.CopyN(w, c.r, n)
 }
 
-// patient reads from a connection that may be silent for up to silenceLimit.
-type patient struct {
+// idleTimeoutReader reads from a connection that may be silent for up to silenceLimit.
+type idleTimeoutReader struct {
 	c net.Conn
 	r io.Reader // the buffered input of c
 }
 
-func (p patient) Read(b []byte) (int, error) {
-	p.c.SetDeadline(time.Now().Add(silenceLimit))
-	return p.r.Read(b)
+func (ir idleTimeoutReader) Read(b []byte) (int, error) {
+	ir.c.SetDeadline(time.Now().Add(silenceLimit))
+	return ir.r.Read(b)
 }
 
 // copyToMark copies everything before the mark. Redis sends nothing after the mark

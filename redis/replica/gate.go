@@ -23,8 +23,8 @@ type Gate struct {
 	asked  chan struct{}
 	once   sync.Once
 	wg     sync.WaitGroup
-	cause  error    // written before ended is closed
-	stream progress // of the first connection
+	cause  error          // written before ended is closed
+	stream streamProgress // of the first connection
 
 	mu    sync.Mutex // guards conns once the gate is open
 	conns []*Conn
@@ -105,7 +105,7 @@ func (g *Gate) Open(valid func() bool) error {
 	first := g.conns[0]
 	g.wg.Go(func() { g.end(first.drain(g.receive)) })
 	for _, c := range g.conns[1:] {
-		g.wg.Go(func() { g.lose(c, c.Drain()) })
+		g.wg.Go(func() { g.connFailed(c, c.Drain()) })
 	}
 	g.wg.Go(g.ack)
 	return nil
@@ -142,7 +142,7 @@ func (g *Gate) add(c *Conn) error {
 	default:
 	}
 	g.conns = append(g.conns, c)
-	g.wg.Go(func() { g.lose(c, c.Drain()) })
+	g.wg.Go(func() { g.connFailed(c, c.Drain()) })
 	return nil
 }
 
@@ -165,8 +165,8 @@ func (g *Gate) current() []*Conn {
 	return slices.Clone(g.conns)
 }
 
-// lose ends the gate because c has failed, unless Shrink has closed c.
-func (g *Gate) lose(c *Conn, cause error) {
+// connFailed ends the gate because c has failed, unless Shrink has closed c.
+func (g *Gate) connFailed(c *Conn, cause error) {
 	if slices.Contains(g.current(), c) {
 		g.end(cause)
 	}
@@ -189,7 +189,7 @@ func (g *Gate) ack() {
 			// two seconds from the write, which is within GateBound counted from
 			// the end of the pause.
 			if err := c.Ack(); err != nil {
-				g.lose(c, err)
+				g.connFailed(c, err)
 			}
 		}
 		select {

@@ -8,15 +8,15 @@ import (
 // ping is the command that an idle master sends to its replicas.
 const ping = "*1\r\n$4\r\nPING\r\n"
 
-// progress follows a replication stream without parsing it. It is safe for concurrent use.
-type progress struct {
+// streamProgress follows a replication stream without parsing it. It is safe for concurrent use.
+type streamProgress struct {
 	mu       sync.Mutex // guards the fields below
 	replid   string     // "" if the position in the stream is unknown
 	received int64
 	written  int64
 }
 
-func (p *progress) start(replid string, offset int64) {
+func (p *streamProgress) start(replid string, offset int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.replid = replid
@@ -29,7 +29,7 @@ func (p *progress) start(replid string, offset int64) {
 // Both possible mistakes are safe. A ping that arrives in two parts counts as a write. If a
 // value ends like a ping, written is inside its command, and a replica that has reached
 // that offset has the whole command.
-func (p *progress) add(part []byte) {
+func (p *streamProgress) add(part []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if n := len(trimIdle(part)); n > 0 {

@@ -57,8 +57,8 @@ func (g *group) change(node string, from, to *redistest.Server) {
 	g.src.Run(node)
 }
 
-// lose kills the master and makes the other server the master.
-func (g *group) lose(node string, from, to *redistest.Server) {
+// failOver kills the master and makes the other server the master.
+func (g *group) failOver(node string, from, to *redistest.Server) {
 	from.Kill()
 	g.src.Elect()
 	to.Master()
@@ -75,7 +75,7 @@ func (g *group) follows(wrote func(to *redistest.Server)) {
 	wrote(g.b)
 	g.change("n1", g.b, g.a)
 	wrote(g.a)
-	g.lose("n2", g.a, g.b)
+	g.failOver("n2", g.a, g.b)
 	wrote(g.b)
 }
 

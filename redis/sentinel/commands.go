@@ -17,10 +17,10 @@ const defaultUser = "default"
 // command is a command of a client.
 type command struct {
 	min, max int // number of arguments; a negative max means no limit
-	// early permits the command before authentication. subscribed permits it in
+	// beforeAuth permits the command before authentication. subscribed permits it in
 	// RESP2 while the connection has subscriptions.
-	early, subscribed bool
-	run               func(c *conn, args []string) // called with mu held; args excludes the name
+	beforeAuth, whileSubscribed bool
+	run                         func(c *conn, args []string) // called with mu held; args excludes the name
 }
 
 // commands returns all commands. It is a function because Go has no constant maps.
@@ -72,13 +72,13 @@ func (c *conn) dispatch(args []string) {
 	name, args := args[0], args[1:]
 	cmd, ok := table[name]
 	switch {
-	case !c.authed && !cmd.early:
+	case !c.authed && !cmd.beforeAuth:
 		c.out.fail("NOAUTH Authentication required.")
 	case !ok:
 		c.out.fail("ERR unknown command '%.64s'", name)
 	case len(args) < cmd.min || cmd.max >= 0 && len(args) > cmd.max:
 		c.out.fail("ERR wrong number of arguments for '%s' command", name)
-	case !cmd.subscribed && !c.out.resp3 && c.subs() > 0:
+	case !cmd.whileSubscribed && !c.out.resp3 && c.subs() > 0:
 		c.out.fail("ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context", name)
 	default:
 		cmd.run(c, args)
@@ -163,7 +163,7 @@ func (c *conn) auth(args []string) {
 		return
 	}
 	if len(args) == 1 {
-		if c.s.open() {
+		if c.s.hasNoPassword() {
 			c.out.fail("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
 			return
 		}
@@ -265,7 +265,7 @@ func (c *conn) reset([]string) {
 	clear(c.channels)
 	clear(c.patterns)
 	c.name = ""
-	c.authed = c.s.open()
+	c.authed = c.s.hasNoPassword()
 	c.out.resp3 = false
 	c.out.status("RESET")
 }

@@ -45,7 +45,7 @@ type conn struct {
 
 	mu sync.Mutex // guards the fields below and writes to nc
 	// out holds replies that have not been sent yet.
-	out      reply
+	out      replyBuffer
 	channels map[string]bool
 	patterns map[string]bool
 }
@@ -58,7 +58,7 @@ func staleReply(v failover.View) string {
 
 func newConn(s *Server, nc net.Conn, id int64) *conn {
 	c := &conn{
-		began: time.Now(), s: s, nc: nc, r: bufio.NewReaderSize(nc, maxLine), id: id, authed: s.open(),
+		began: time.Now(), s: s, nc: nc, r: bufio.NewReaderSize(nc, maxLine), id: id, authed: s.hasNoPassword(),
 		channels: make(map[string]bool), patterns: make(map[string]bool),
 	}
 	for _, g := range s.groups {
@@ -184,13 +184,13 @@ func (c *conn) execute(args []string) bool {
 
 // If a command asks for the master of a group that is changing it, awaitMasters
 // waits for the result. If the command is about several groups, it skips those
-// whose change has already lasted longer than Config.Hold. It returns false if
+// whose change has already lasted longer than Config.MasterWait. It returns false if
 // the connection has closed.
 func (c *conn) awaitMasters(args []string) bool {
-	deadline := time.Now().Add(c.s.cfg.Hold)
+	deadline := time.Now().Add(c.s.cfg.MasterWait)
 	groups := c.s.groupsOf(args)
 	for _, g := range groups {
-		if len(groups) > 1 && g.changingFor(c.s.cfg.Hold) {
+		if len(groups) > 1 && g.changingFor(c.s.cfg.MasterWait) {
 			continue
 		}
 		if !c.awaitMaster(g.Source, deadline) {

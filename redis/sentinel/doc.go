@@ -18,7 +18,7 @@
 // connection whose input is not valid RESP.
 //
 // During an election or a switch, a request for the master waits until the new one
-// accepts writes, for up to Config.Hold. Clients that lost their connection ask at
+// accepts writes, for up to Config.MasterWait. Clients that lost their connection ask at
 // this time. An earlier reply would send them to a server that rejects writes, and
 // some workers exit at that error.
 //
@@ -35,7 +35,7 @@
 // When a group becomes stale, all existing connections are closed once, since the
 // server can't know which group a subscriber is interested in.
 //
-// If an election takes longer than Config.Hold, the server returns the last master,
+// If an election takes longer than Config.MasterWait, the server returns the last master,
 // as Sentinel does. In the replies to master and masters, that master has the flags
 // s_down, o_down and failover_in_progress. A master that clients can't write to has
 // s_down, and CKQUORUM fails while no other server could take over.

@@ -14,11 +14,11 @@ import (
 type field struct{ name, value string }
 
 // fields appends the fields of one instance.
-func (p *reply) fields(list []field) {
-	p.pairs(len(list))
+func (rb *replyBuffer) fields(list []field) {
+	rb.pairs(len(list))
 	for _, f := range list {
-		p.bulk(f.name)
-		p.bulk(f.value)
+		rb.bulk(f.name)
+		rb.bulk(f.value)
 	}
 }
 
@@ -31,7 +31,7 @@ func sentinelID(group, node string) string {
 
 // down reports whether a Redis is unusable: it or its agent is down, or it has dropped writes.
 func down(n failover.NodeView) bool {
-	return !n.Alive || n.Stat.Role == failover.RoleDown || n.Stat.Unsound != ""
+	return !n.Alive || n.Stat.Role == failover.RoleDown || n.Stat.DroppedWrites != ""
 }
 
 // replicasOf returns the nodes except the master.
@@ -88,7 +88,7 @@ func downTime(n failover.NodeView, flags string) (list []field) {
 // masterDown reports whether the master gets the flag s_down, at which some clients stop
 // using it. If only one other agent misses the master, that agent may be at fault, so the
 // master's own port still leads clients there.
-func (v view) masterDown() bool {
+func (v groupView) masterDown() bool {
 	m, _ := v.Master()
 	if m.Name == v.self && m.Alive && m.Stat.Gate == "open" && v.Alive() <= 2 {
 		return false
@@ -97,7 +97,7 @@ func (v view) masterDown() bool {
 	return !serving
 }
 
-func masterFields(own view) []field {
+func masterFields(own groupView) []field {
 	v := own.View
 	node, addr := lastMaster(v)
 	n, _ := v.Node(node)

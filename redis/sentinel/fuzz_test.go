@@ -14,19 +14,19 @@ import (
 	"github.com/doozer-store/doozer/client/failover"
 )
 
-// memory is a connection whose entire input is available from the start.
-type memory struct {
+// memoryConn is a connection whose entire input is available from the start.
+type memoryConn struct {
 	net.Conn
 	in  io.Reader
 	out bytes.Buffer
 }
 
-func (m *memory) Read(p []byte) (int, error)       { return m.in.Read(p) }
-func (m *memory) Write(p []byte) (int, error)      { return m.out.Write(p) }
-func (m *memory) Close() error                     { return nil }
-func (m *memory) SetReadDeadline(time.Time) error  { return nil }
-func (m *memory) SetWriteDeadline(time.Time) error { return nil }
-func (m *memory) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
+func (m *memoryConn) Read(p []byte) (int, error)       { return m.in.Read(p) }
+func (m *memoryConn) Write(p []byte) (int, error)      { return m.out.Write(p) }
+func (m *memoryConn) Close() error                     { return nil }
+func (m *memoryConn) SetReadDeadline(time.Time) error  { return nil }
+func (m *memoryConn) SetWriteDeadline(time.Time) error { return nil }
+func (m *memoryConn) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
 
 // FuzzConnection checks that no input causes a panic and that every reply is valid
 // RESP.
@@ -43,7 +43,7 @@ func FuzzConnection(f *testing.F) {
 	f.Fuzz(func(t *testing.T, input []byte, password, stale bool) {
 		src := three()
 		src.Change(func(v *failover.View) { v.Fresh = !stale })
-		cfg := Config{Groups: []Group{{Source: src, Self: "n1"}}, Hold: -1}
+		cfg := Config{Groups: []Group{{Source: src, Self: "n1"}}, MasterWait: -1}
 		if password {
 			cfg.Auth = secretAuth
 		}
@@ -51,7 +51,7 @@ func FuzzConnection(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := &memory{in: bytes.NewReader(input)}
+		m := &memoryConn{in: bytes.NewReader(input)}
 		newConn(s, m, 1).serve()
 		r := bufio.NewReader(&m.out)
 		for {

@@ -63,21 +63,21 @@ func (g *groupState) changingFor(d time.Duration) bool {
 	return !g.changing.IsZero() && time.Since(g.changing) > d
 }
 
-// view is the view of a group, with the name of this agent's node.
-type view struct {
+// groupView is the view of a group, with the name of this agent's node.
+type groupView struct {
 	failover.View
 	self string
 }
 
-func (g *groupState) view() view { return view{g.Source.View(), g.Self} }
+func (g *groupState) view() groupView { return groupView{g.Source.View(), g.Self} }
 
 // views returns the views of all groups that are fresh, or of all groups if none is
 // fresh.
-func (s *Server) views() (list []view) {
+func (s *Server) views() (list []groupView) {
 	for _, g := range s.groups {
 		list = append(list, g.view())
 	}
-	stale := func(v view) bool { return !v.Fresh }
+	stale := func(v groupView) bool { return !v.Fresh }
 	if fresh := slices.DeleteFunc(slices.Clone(list), stale); len(fresh) > 0 {
 		return fresh
 	}

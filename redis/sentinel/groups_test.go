@@ -14,7 +14,7 @@ func twoGroups(t *testing.T, hold time.Duration) (g1, g2 *viewtest.Source, srv *
 	g1 = viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
 	g2 = viewtest.New("10.0.0.1:6380", "10.0.0.2:6380")
 	g2.Change(func(v *failover.View) { v.Group = "g2" })
-	srv, err := New(Config{Groups: []Group{{Source: g1, Self: "n1"}, {Source: g2, Self: "n2"}}, Hold: hold})
+	srv, err := New(Config{Groups: []Group{{Source: g1, Self: "n1"}, {Source: g2, Self: "n2"}}, MasterWait: hold})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +67,7 @@ func TestElectionOfOneGroup(t *testing.T) {
 	t.Error("the list of masters still waits for g2")
 }
 
-func readTo(t *testing.T, w *wire, end string) string {
+func readTo(t *testing.T, w *rawClient, end string) string {
 	t.Helper()
 	var got strings.Builder
 	for buf := make([]byte, 4096); !strings.HasSuffix(got.String(), end); {

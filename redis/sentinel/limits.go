@@ -54,12 +54,12 @@ const (
 	lingerLimit = time.Second
 	maxLinger   = 64 << 10
 
-	// settle is the delay before the result of an election is published. Clients
+	// publishDelay is the delay before the result of an election is published. Clients
 	// that lost their connection are already asking for the master. If they receive
 	// an event before the reply, they ask again. ioredis with failoverDetector even
 	// stops permanently. The result of a planned switch is published immediately,
 	// because the group never lost its master.
-	settle = 200 * time.Millisecond
+	publishDelay = 200 * time.Millisecond
 
 	// staleEvery is the interval at which connections with a stale view are closed.
 	staleEvery = 250 * time.Millisecond
@@ -67,8 +67,8 @@ const (
 	// complete its handshake.
 	staleGrace = time.Second
 
-	// defaultHold is the default for Config.Hold. It is shorter than the time after
+	// defaultMasterWait is the default for Config.MasterWait. It is shorter than the time after
 	// which clients give up on a Sentinel: 1 s for redis-client (Ruby), 2 s and
 	// more for others.
-	defaultHold = 700 * time.Millisecond
+	defaultMasterWait = 700 * time.Millisecond
 )

@@ -72,7 +72,7 @@ func (c *conn) push(src failover.ViewSource, state *subscriberState) {
 			// themselves.
 			settled = true
 			select {
-			case <-time.After(settle):
+			case <-time.After(publishDelay):
 				continue
 			case <-c.life.Done():
 				return

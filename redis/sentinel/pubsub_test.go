@@ -67,7 +67,7 @@ func TestSubscribeLate(t *testing.T) {
 func TestManySubscribers(t *testing.T) {
 	src := three()
 	addr := serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}})
-	var all []*wire
+	var all []*rawClient
 	for range 100 {
 		w := dial(t, addr)
 		w.send(cmd("SUBSCRIBE +switch-master"))

@@ -133,7 +133,7 @@ func TestInfo(t *testing.T) {
 		"nothing": "",
 	} {
 		w.send(cmd("INFO " + section))
-		var b reply
+		var b replyBuffer
 		b.bulk(want)
 		got := make([]byte, len(b.buf))
 		for n := 0; n < len(got); {
@@ -153,7 +153,7 @@ func TestInfo(t *testing.T) {
 // existing and new connections.
 func TestStale(t *testing.T) {
 	src := three()
-	addr := serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, Hold: time.Hour})
+	addr := serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, MasterWait: time.Hour})
 	asks, listens := dial(t, addr), dial(t, addr)
 	listens.send(cmd("SUBSCRIBE +switch-master"))
 	listens.want(`*3 "subscribe" "+switch-master" :1`)
@@ -165,7 +165,7 @@ func TestStale(t *testing.T) {
 	late.send(cmd("PING"))
 	hello.send(cmd("HELLO 3"))
 	hello.want("-" + strings.ReplaceAll(staleReply(failover.View{}), " ", "~"))
-	for _, w := range []*wire{asks, listens, late, hello} {
+	for _, w := range []*rawClient{asks, listens, late, hello} {
 		if got := w.ends(); got != "" {
 			t.Errorf("got %q", got)
 		}
@@ -180,7 +180,7 @@ func TestStale(t *testing.T) {
 // result.
 func TestHold(t *testing.T) {
 	src := three()
-	addr := serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, Hold: time.Hour})
+	addr := serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, MasterWait: time.Hour})
 	for _, q := range []struct{ send, want string }{
 		{"SENTINEL get-master-addr-by-name g1", `*2 "10.0.0.2" "6379"`},
 		{"SENTINEL get-primary-addr-by-name g1", `*2 "10.0.0.2" "6379"`},
@@ -217,7 +217,7 @@ func TestHold(t *testing.T) {
 func TestElecting(t *testing.T) {
 	src := three()
 	for _, hold := range []time.Duration{-1, time.Millisecond} {
-		w := dial(t, serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, Hold: hold}))
+		w := dial(t, serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, MasterWait: hold}))
 		src.Run("n1")
 		src.Change(func(v *failover.View) { v.Epoch = 11 })
 		src.Elect()
@@ -235,7 +235,7 @@ func TestNoMasterEver(t *testing.T) {
 		v.Register = failover.Register{}
 		v.Epoch = 0
 	})
-	w := dial(t, serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, Hold: time.Hour}))
+	w := dial(t, serve(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, MasterWait: time.Hour}))
 	w.send(cmd("SENTINEL get-master-addr-by-name g1") + cmd("SENTINEL masters") +
 		cmd("SENTINEL master g1") + cmd("SENTINEL replicas g1") + cmd("SENTINEL sentinels g1"))
 	w.want("*-1 *0 -ERR~No~such~master~with~that~name *0 *0")
@@ -311,7 +311,7 @@ func TestFailover(t *testing.T) {
 
 // Clients that read from replicas avoid those with s_down.
 func TestUnsoundReplicaIsDown(t *testing.T) {
-	n := failover.NodeView{Alive: true, Stat: failover.Stat{Role: failover.RoleReplica, Link: "up", Unsound: "dropped"}}
+	n := failover.NodeView{Alive: true, Stat: failover.Stat{Role: failover.RoleReplica, Link: "up", DroppedWrites: "dropped"}}
 	if fields := replicaFields(failover.View{}, n); !slices.Contains(fields, field{"flags", "s_down,slave"}) {
 		t.Errorf("the fields are %v", fields)
 	}

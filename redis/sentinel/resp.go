@@ -82,64 +82,64 @@ func readLine(r *bufio.Reader) (string, error) {
 	return strings.TrimSuffix(string(line[:len(line)-1]), "\r"), nil
 }
 
-// reply encodes replies in the protocol version of the connection.
-type reply struct {
+// replyBuffer encodes replies in the protocol version of the connection.
+type replyBuffer struct {
 	buf   []byte
 	resp3 bool
 }
 
-func (p *reply) line(kind byte, text string) {
-	p.buf = append(p.buf, kind)
-	p.buf = append(p.buf, printable(text)...)
-	p.buf = append(p.buf, "\r\n"...)
+func (rb *replyBuffer) line(kind byte, text string) {
+	rb.buf = append(rb.buf, kind)
+	rb.buf = append(rb.buf, printable(text)...)
+	rb.buf = append(rb.buf, "\r\n"...)
 }
 
 // status and fail append one-line replies. Control characters are replaced.
-func (p *reply) status(text string)              { p.line('+', text) }
-func (p *reply) fail(format string, args ...any) { p.line('-', fmt.Sprintf(format, args...)) }
+func (rb *replyBuffer) status(text string)              { rb.line('+', text) }
+func (rb *replyBuffer) fail(format string, args ...any) { rb.line('-', fmt.Sprintf(format, args...)) }
 
-func (p *reply) head(kind byte, n int64) {
-	p.buf = append(p.buf, kind)
-	p.buf = strconv.AppendInt(p.buf, n, 10)
-	p.buf = append(p.buf, "\r\n"...)
+func (rb *replyBuffer) head(kind byte, n int64) {
+	rb.buf = append(rb.buf, kind)
+	rb.buf = strconv.AppendInt(rb.buf, n, 10)
+	rb.buf = append(rb.buf, "\r\n"...)
 }
 
-func (p *reply) int(n int64) { p.head(':', n) }
-func (p *reply) array(n int) { p.head('*', int64(n)) }
+func (rb *replyBuffer) int(n int64) { rb.head(':', n) }
+func (rb *replyBuffer) array(n int) { rb.head('*', int64(n)) }
 
-func (p *reply) bulk(s string) {
-	p.head('$', int64(len(s)))
-	p.buf = append(p.buf, s...)
-	p.buf = append(p.buf, "\r\n"...)
+func (rb *replyBuffer) bulk(s string) {
+	rb.head('$', int64(len(s)))
+	rb.buf = append(rb.buf, s...)
+	rb.buf = append(rb.buf, "\r\n"...)
 }
 
 // pairs begins a map of n entries, which is an array in RESP2.
-func (p *reply) pairs(n int) {
-	if p.resp3 {
-		p.head('%', int64(n))
+func (rb *replyBuffer) pairs(n int) {
+	if rb.resp3 {
+		rb.head('%', int64(n))
 		return
 	}
-	p.array(2 * n)
+	rb.array(2 * n)
 }
 
 // push begins a message that is not a reply.
-func (p *reply) push(n int) {
-	if p.resp3 {
-		p.head('>', int64(n))
+func (rb *replyBuffer) push(n int) {
+	if rb.resp3 {
+		rb.head('>', int64(n))
 		return
 	}
-	p.array(n)
+	rb.array(n)
 }
 
 // null and nullArray are the same in RESP3.
-func (p *reply) null()      { p.none("$-1\r\n") }
-func (p *reply) nullArray() { p.none("*-1\r\n") }
+func (rb *replyBuffer) null()      { rb.none("$-1\r\n") }
+func (rb *replyBuffer) nullArray() { rb.none("*-1\r\n") }
 
-func (p *reply) none(resp2 string) {
-	if p.resp3 {
+func (rb *replyBuffer) none(resp2 string) {
+	if rb.resp3 {
 		resp2 = "_\r\n"
 	}
-	p.buf = append(p.buf, resp2...)
+	rb.buf = append(rb.buf, resp2...)
 }
 
 // printable replaces control characters, which a line can't contain.

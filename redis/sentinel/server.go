@@ -27,9 +27,9 @@ type Config struct {
 	// Peers answers the requests of other agents. They are authenticated by their
 	// signature instead of a password. If Peers is nil, such requests are rejected.
 	Peers Peers
-	// Hold limits how long a request for the master waits during an election or a
+	// MasterWait limits how long a request for the master waits during an election or a
 	// switch. The default is 0.7 s. If it is negative, such requests do not wait.
-	Hold time.Duration
+	MasterWait time.Duration
 	// MaxConns limits the number of connections. The default is 10,000.
 	MaxConns int
 	// Logger receives errors that a correct client does not cause. A nil Logger
@@ -80,8 +80,8 @@ func New(cfg Config) (*Server, error) {
 	if len(cfg.Groups) == 0 {
 		return nil, errors.New("sentinel: no group")
 	}
-	if cfg.Hold == 0 {
-		cfg.Hold = defaultHold
+	if cfg.MasterWait == 0 {
+		cfg.MasterWait = defaultMasterWait
 	}
 	if cfg.MaxConns <= 0 {
 		cfg.MaxConns = maxConns
@@ -218,8 +218,8 @@ func (s *Server) credentials() (user, password string) {
 	return cmp.Or(user, defaultUser), password
 }
 
-// open reports whether there is no password.
-func (s *Server) open() bool {
+// hasNoPassword reports whether there is no password.
+func (s *Server) hasNoPassword() bool {
 	_, password := s.credentials()
 	return password == ""
 }

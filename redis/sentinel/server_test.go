@@ -53,13 +53,13 @@ func run(t testing.TB, srv *Server, lis net.Listener) {
 	})
 }
 
-// wire is a client that checks every byte.
-type wire struct {
+// rawClient is a client that checks every byte.
+type rawClient struct {
 	t testing.TB
 	net.Conn
 }
 
-func dial(t testing.TB, addr string) *wire {
+func dial(t testing.TB, addr string) *rawClient {
 	t.Helper()
 	nc, err := net.DialTimeout("tcp", addr, patience)
 	if err != nil {
@@ -67,10 +67,10 @@ func dial(t testing.TB, addr string) *wire {
 	}
 	t.Cleanup(func() { nc.Close() })
 	nc.SetDeadline(time.Now().Add(patience))
-	return &wire{t, nc}
+	return &rawClient{t, nc}
 }
 
-func (w *wire) send(raw string) {
+func (w *rawClient) send(raw string) {
 	w.t.Helper()
 	if _, err := w.Write([]byte(raw)); err != nil {
 		w.t.Fatal(err)
@@ -78,7 +78,7 @@ func (w *wire) send(raw string) {
 }
 
 // want reads exactly these bytes. A space between words stands for CR LF.
-func (w *wire) want(words string) {
+func (w *rawClient) want(words string) {
 	w.t.Helper()
 	want := raw(words)
 	got := make([]byte, len(want))
@@ -100,7 +100,7 @@ func (w *wire) want(words string) {
 }
 
 // ends reads until the connection closes.
-func (w *wire) ends() string {
+func (w *rawClient) ends() string {
 	w.t.Helper()
 	var all []byte
 	buf := make([]byte, 4096)
@@ -270,7 +270,7 @@ func TestHostile(t *testing.T) {
 func TestConnectionLimit(t *testing.T) {
 	addr := serve(t, Config{Groups: []Group{{Source: viewtest.New("10.0.0.1:6379"), Self: "n1"}}, MaxConns: 2})
 	a, b := dial(t, addr), dial(t, addr)
-	for _, w := range []*wire{a, b} {
+	for _, w := range []*rawClient{a, b} {
 		w.send(cmd("PING"))
 		w.want("+PONG")
 	}
@@ -321,7 +321,7 @@ func TestReadsNothing(t *testing.T) {
 // and waiting for a master.
 func TestClose(t *testing.T) {
 	src := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
-	srv, lis := started(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, Hold: time.Hour})
+	srv, lis := started(t, Config{Groups: []Group{{Source: src, Self: "n1"}}, MasterWait: time.Hour})
 	silent := dial(t, lis.Addr().String())
 	subscribed := dial(t, lis.Addr().String())
 	waiting := dial(t, lis.Addr().String())
@@ -333,7 +333,7 @@ func TestClose(t *testing.T) {
 	waiting.want("+PONG")
 	srv.Close()
 	srv.Close()
-	for _, w := range []*wire{silent, subscribed, waiting} {
+	for _, w := range []*rawClient{silent, subscribed, waiting} {
 		if got := w.ends(); got != "" {
 			t.Errorf("got %q", got)
 		}

@@ -7,7 +7,7 @@ import "bytes"
 // key or field, because their order matters. It also stays if an earlier one has overwritten
 // it, since a replay would otherwise bring back a released lock.
 func SplitDeletions(stream []byte) (writes, deletions []byte) {
-	touched := make(places)
+	touched := make(lastTouches)
 	n := 0
 	for db, c := range all(stream) {
 		n++

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// places has the number of the last command that touches each database, key or field. It holds
+// lastTouches has the number of the last command that touches each database, key or field. It holds
 // only their hashes, to save memory.
-type places map[uint64]int
+type lastTouches map[uint64]int
 
 // forever replaces the number of a command that overwrites a place.
 const forever = math.MaxInt
@@ -22,18 +22,18 @@ const wholeDB, wholeKey, anyField = "db", "key", "*"
 
 var seed = maphash.MakeSeed()
 
-func (s places) add(db, key, part string, n int) {
+func (lt lastTouches) add(db, key, part string, n int) {
 	h := maphash.Comparable(seed, [3]string{db, key, part})
-	s[h] = max(s[h], n)
+	lt[h] = max(lt[h], n)
 }
 
-func (s places) last(db, key, part string) int {
-	return s[maphash.Comparable(seed, [3]string{db, key, part})]
+func (lt lastTouches) last(db, key, part string) int {
+	return lt[maphash.Comparable(seed, [3]string{db, key, part})]
 }
 
 // record adds the places that c, the nth command, touches. For an unknown command, that is its
 // first argument. COMMAND GETKEYS would need another right, and omits fields.
-func (s places) record(db string, c Command, n int) {
+func (lt lastTouches) record(db string, c Command, n int) {
 	args := c.Args
 	until := n
 	if slices.Contains(overwriting, c.Name) {
@@ -42,19 +42,19 @@ func (s places) record(db string, c Command, n int) {
 	// keys adds the first of each step arguments.
 	keys := func(db string, args [][]byte, step int) {
 		for i := 0; i < len(args); i += step {
-			s.add(db, string(args[i]), wholeKey, until)
+			lt.add(db, string(args[i]), wholeKey, until)
 		}
 	}
 	switch c.Name {
 	case "SELECT", "PEXPIREAT", "PERSIST", "HPEXPIREAT", "HPERSIST", "DEL", "UNLINK", "HDEL", "PUBLISH", "SPUBLISH":
 		// A deletion may as well follow these.
 	case "SWAPDB":
-		s.add(string(args[0]), "", wholeDB, n)
-		s.add(string(args[1]), "", wholeDB, n)
+		lt.add(string(args[0]), "", wholeDB, n)
+		lt.add(string(args[1]), "", wholeDB, n)
 	case "HSET", "HSETNX", "HSETEX", "HMSET", "HINCRBY", "HINCRBYFLOAT":
-		s.add(db, string(args[0]), anyField, n)
+		lt.add(db, string(args[0]), anyField, n)
 		for i := len(args) - 2; i > 0; i -= 2 {
-			s.add(db, string(args[0]), ":"+string(args[i]), until)
+			lt.add(db, string(args[0]), ":"+string(args[i]), until)
 		}
 	case "MSET", "MSETNX":
 		keys(db, args, 2)

@@ -71,41 +71,41 @@ func TestPermit(t *testing.T) {
 		"twin1":  "key " + key("c") + "\nadmin\n",
 		"twin2":  "key " + key("c") + "\nread /**\n",
 	})
-	web := NewCaller("", Shown{Key: key("a")}, "")
+	web := NewCaller("", ProvenCredentials{Key: key("a")}, "")
 	callers := map[string]Caller{
 		"zero": {}, "web": web,
-		"token":   NewCaller("", Shown{}, "t"),
-		"both":    NewCaller("", Shown{Key: key("a")}, "t"),
-		"unknown": NewCaller("", Shown{Key: key("z")}, ""),
-		"broken":  NewCaller("", Shown{Key: key("b")}, ""),
-		"twin":    NewCaller("", Shown{Key: key("c")}, ""),
-		"two":     NewCaller("", Shown{Key: key("a"), Names: []string{"spiffe://corp/ops"}}, ""),
-		"ops":     NewCaller("", Shown{Names: []string{"DNS", "spiffe://corp/ops"}}, ""),
-		"node":    NewCaller("", Shown{Founder: "node a"}, ""),
-		"gone":    NewCaller("", Shown{Founder: "node c", Member: func() bool { return false }, Key: key("y")}, ""),
-		"clear":   NewCaller("h:1", Shown{Plain: true, Why: "it is not encrypted"}, "t"),
-		"plain":   NewCaller("h:1", Shown{Plain: true, Open: true}, ""),
+		"token":   NewCaller("", ProvenCredentials{}, "t"),
+		"both":    NewCaller("", ProvenCredentials{Key: key("a")}, "t"),
+		"unknown": NewCaller("", ProvenCredentials{Key: key("z")}, ""),
+		"broken":  NewCaller("", ProvenCredentials{Key: key("b")}, ""),
+		"twin":    NewCaller("", ProvenCredentials{Key: key("c")}, ""),
+		"two":     NewCaller("", ProvenCredentials{Key: key("a"), Names: []string{"spiffe://corp/ops"}}, ""),
+		"ops":     NewCaller("", ProvenCredentials{Names: []string{"DNS", "spiffe://corp/ops"}}, ""),
+		"node":    NewCaller("", ProvenCredentials{Founder: "node a"}, ""),
+		"gone":    NewCaller("", ProvenCredentials{Founder: "node c", IsMember: func() bool { return false }, Key: key("y")}, ""),
+		"clear":   NewCaller("h:1", ProvenCredentials{Unencrypted: true, Problem: "it is not encrypted"}, "t"),
+		"plain":   NewCaller("h:1", ProvenCredentials{Unencrypted: true, AllowAnonymous: true}, ""),
 	}
 	all := "zero clear web token both unknown broken twin two ops node gone plain"
 	for _, row := range []struct {
 		what, may string
 		ask       func(Permit) *store.Error
 	}{
-		{"be known", "web token both ops node plain", Permit.Known},
-		{"join", "ops node gone plain", Permit.Join},
-		{"ask who a node is", "web token both ops node gone plain", Permit.KnownOrJoin},
-		{"read /app/x/y", "web token both ops node plain", func(p Permit) *store.Error { return p.Read("/app/x/y") }},
-		{"read /app", "ops node plain", func(p Permit) *store.Error { return p.Read("/app") }},
-		{"read /flag", "web token both ops node plain", func(p Permit) *store.Error { return p.Read("/flag") }},
-		{"read where nodes are", "web token both ops node plain", func(p Permit) *store.Error { return p.Read("/ctl/node/1/addr") }},
-		{"read rules", "ops node plain", func(p Permit) *store.Error { return p.Read("/ctl/access/web") }},
+		{"be known", "web token both ops node plain", Permit.CheckKnown},
+		{"join", "ops node gone plain", Permit.CheckJoin},
+		{"ask who a node is", "web token both ops node gone plain", Permit.CheckKnownOrJoining},
+		{"read /app/x/y", "web token both ops node plain", func(p Permit) *store.Error { return p.CheckRead("/app/x/y") }},
+		{"read /app", "ops node plain", func(p Permit) *store.Error { return p.CheckRead("/app") }},
+		{"read /flag", "web token both ops node plain", func(p Permit) *store.Error { return p.CheckRead("/flag") }},
+		{"read where nodes are", "web token both ops node plain", func(p Permit) *store.Error { return p.CheckRead("/ctl/node/1/addr") }},
+		{"read rules", "ops node plain", func(p Permit) *store.Error { return p.CheckRead("/ctl/access/web") }},
 		{"find /app/*", "web token both ops node plain", find("/app/*")},
 		{"find /**", "ops node plain", find("/**")},
 		{"find what two lines cover", "ops node plain", find("/*a*")},
-		{"list /app", "web token both ops node plain", func(p Permit) *store.Error { return p.Below("/app") }},
-		{"list /", "ops node plain", func(p Permit) *store.Error { return p.Below("/") }},
-		{"write /app/web/x", "web token both ops node plain", func(p Permit) *store.Error { return p.Write("/app/web/x") }},
-		{"write /app/x", "ops node plain", func(p Permit) *store.Error { return p.Write("/app/x") }},
+		{"list /app", "web token both ops node plain", func(p Permit) *store.Error { return p.CheckDir("/app") }},
+		{"list /", "ops node plain", func(p Permit) *store.Error { return p.CheckDir("/") }},
+		{"write /app/web/x", "web token both ops node plain", func(p Permit) *store.Error { return p.CheckWrite("/app/web/x") }},
+		{"write /app/x", "ops node plain", func(p Permit) *store.Error { return p.CheckWrite("/app/x") }},
 		{"change rules", "ops node", func(p Permit) *store.Error { return check(p, "/ctl/access/new") }},
 	} {
 		for who := range strings.FieldsSeq(all) {
@@ -123,12 +123,12 @@ func TestPermit(t *testing.T) {
 		"clear":   "it is not encrypted",
 		"gone":    "node c is not a member of this cluster",
 	} {
-		if err := tab.Permit(callers[who]).Known(); !strings.Contains(err.Error(), want) {
+		if err := tab.Permit(callers[who]).CheckKnown(); !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", who, err)
 		}
 	}
 	want := `"/b": denied: web may not read it; it may: read /app/** /flag, write /app/web/*`
-	if err := tab.Permit(web).Read("/b"); err.Error() != want {
+	if err := tab.Permit(web).CheckRead("/b"); err.Error() != want {
 		t.Errorf("%v, want %s", err, want)
 	}
 }
@@ -136,11 +136,11 @@ func TestPermit(t *testing.T) {
 // TestAdviceForUnknownCallers checks that each kind of credential gets its own advice.
 func TestAdviceForUnknownCallers(t *testing.T) {
 	for want, caller := range map[string]Caller{
-		"access add NAME --key sha256:k": NewCaller("", Shown{Key: "sha256:k"}, ""),
-		"access add NAME --cert shop":    NewCaller("", Shown{Names: []string{"shop"}}, ""),
-		"token is mistyped or revoked":   NewCaller("", Shown{Names: []string{"shop"}}, "typo"),
+		"access add NAME --key sha256:k": NewCaller("", ProvenCredentials{Key: "sha256:k"}, ""),
+		"access add NAME --cert shop":    NewCaller("", ProvenCredentials{Names: []string{"shop"}}, ""),
+		"token is mistyped or revoked":   NewCaller("", ProvenCredentials{Names: []string{"shop"}}, "typo"),
 	} {
-		if err := (&Table{}).Permit(caller).Known(); err == nil || !strings.Contains(err.Msg, want) {
+		if err := (&Table{}).Permit(caller).CheckKnown(); err == nil || !strings.Contains(err.Msg, want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
@@ -158,11 +158,11 @@ func TestReadable(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Join(rule.Permit().Readable(), " "); got != want {
+		if got := strings.Join(rule.Permit().ReadableDirs(), " "); got != want {
 			t.Errorf("%q may read %q, want %q", text, got, want)
 		}
 	}
-	if got := (Permit{}).Readable(); got != nil {
+	if got := (Permit{}).ReadableDirs(); got != nil {
 		t.Errorf("an unknown caller may read %q", got)
 	}
 }
@@ -179,7 +179,7 @@ func TestShallow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Join(rule.Permit().Shallow(), " "); got != want {
+		if got := strings.Join(rule.Permit().ShallowDirs(), " "); got != want {
 			t.Errorf("%q has the shallow directories %q, want %q", text, got, want)
 		}
 	}
@@ -189,15 +189,15 @@ func TestShallow(t *testing.T) {
 func TestNames(t *testing.T) {
 	tab := table(map[string]string{"ops": "key " + key("a") + "\nadmin\n", "admin": "key " + key("b") + "\n", "bad": "reed /x\n"})
 	for who, c := range map[string]Caller{
-		"ops":         NewCaller("", Shown{Key: key("a")}, ""),
-		"founder ops": NewCaller("", Shown{Founder: "ops"}, ""),
-		"founder bad": NewCaller("", Shown{Founder: "bad"}, ""),
-		"founder new": NewCaller("", Shown{Founder: "new"}, ""), // a rule with this name may follow
-		"admin":       NewCaller("", Shown{Founder: "admin"}, ""),
-		"rule admin":  NewCaller("", Shown{Key: key("b")}, ""),
-		"node a":      NewCaller("", Shown{Founder: "node a"}, ""),
+		"ops":         NewCaller("", ProvenCredentials{Key: key("a")}, ""),
+		"founder ops": NewCaller("", ProvenCredentials{Founder: "ops"}, ""),
+		"founder bad": NewCaller("", ProvenCredentials{Founder: "bad"}, ""),
+		"founder new": NewCaller("", ProvenCredentials{Founder: "new"}, ""), // a rule with this name may follow
+		"admin":       NewCaller("", ProvenCredentials{Founder: "admin"}, ""),
+		"rule admin":  NewCaller("", ProvenCredentials{Key: key("b")}, ""),
+		"node a":      NewCaller("", ProvenCredentials{Founder: "node a"}, ""),
 	} {
-		if got := tab.Permit(c).Who(); got != who {
+		if got := tab.Permit(c).Author(); got != who {
 			t.Errorf("%q, want %q", got, who)
 		}
 	}
@@ -208,17 +208,17 @@ func find(glob string) func(Permit) *store.Error {
 	if err != nil {
 		panic(err)
 	}
-	return func(p Permit) *store.Error { return p.Find(g) }
+	return func(p Permit) *store.Error { return p.CheckGlob(g) }
 }
 
 // check checks a write of path like a server.
 func check(p Permit, path string) *store.Error {
 	c := store.Command{Kind: store.Write, Ops: []store.Op{{Path: path}}}
-	p.Sign(&c)
+	p.Stamp(&c)
 	if err := c.Validate(store.Options{}); err != nil {
 		return err.(*store.Error)
 	}
-	return p.Check(&c)
+	return p.CheckCommand(&c)
 }
 
 // TestCheck: a single forbidden path is enough to reject a command.
@@ -253,14 +253,14 @@ func TestCheck(t *testing.T) {
 			}
 			c.Ops = append(c.Ops, op)
 		}
-		p := tab.Permit(NewCaller("", Shown{Key: key(row.who)}, ""))
-		p.Sign(&c)
-		if c.Checked != 8 || c.Author != p.Who() {
+		p := tab.Permit(NewCaller("", ProvenCredentials{Key: key(row.who)}, ""))
+		p.Stamp(&c)
+		if c.Checked != 8 || c.Author != p.Author() {
 			t.Errorf("signed as %+v", c)
 		}
 		err := c.Validate(store.Options{})
 		if err == nil {
-			if e := p.Check(&c); e != nil {
+			if e := p.CheckCommand(&c); e != nil {
 				err = e
 			}
 		}
@@ -269,7 +269,7 @@ func TestCheck(t *testing.T) {
 		}
 	}
 	c := store.Command{Kind: store.Write}
-	tab.Permit(Anybody("h:1")).Sign(&c)
+	tab.Permit(OpenCaller("h:1")).Stamp(&c)
 	if c.Checked != 0 || c.Author != "h:1" {
 		t.Errorf("without keys, signed as %+v", c)
 	}
@@ -283,7 +283,7 @@ func TestCheck(t *testing.T) {
 		for path := range strings.FieldsSeq(row.ops) {
 			c.Ops = append(c.Ops, store.Op{Path: path})
 		}
-		tab.Permit(Anybody("h:1")).Sign(&c)
+		tab.Permit(OpenCaller("h:1")).Stamp(&c)
 		if err := c.Validate(store.Options{}); row.want == "" && err != nil || row.want != "" && (err == nil || !strings.Contains(err.Error(), row.want)) {
 			t.Errorf("without keys, %s: %v", row.ops, err)
 		}
@@ -302,7 +302,7 @@ func TestConditionNeedsTheWholeDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := store.Command{Kind: store.Write, Conds: []store.Condition{{Path: "/app", Kind: store.DirUnchanged, Rev: 1}}}
-		if allowed := r.Permit().Check(&c) == nil; allowed != want {
+		if allowed := r.Permit().CheckCommand(&c) == nil; allowed != want {
 			t.Errorf("%q allows it: %t, want %t", rule, allowed, want)
 		}
 	}
@@ -328,15 +328,15 @@ func TestChange(t *testing.T) {
 		{"the last admin can't remove itself", []store.Op{set("ops", "key "+key("a")+"\nread /**")}},
 		{"the last admin can't remove itself", []store.Op{set("ops", "admin")}}, // an admin without credentials does not count
 	} {
-		err := tab.Change(row.ops, false)
+		err := tab.CheckChange(row.ops, false)
 		if row.want == "" && err != nil || row.want != "" && (err == nil || !strings.Contains(err.Error(), row.want)) {
 			t.Errorf("%v: %v, want %q", row.ops, err, row.want)
 		}
 	}
-	if err := table(nil).Change([]store.Op{set("web", "read /a")}, false); err != nil {
+	if err := table(nil).CheckChange([]store.Op{set("web", "read /a")}, false); err != nil {
 		t.Errorf("without any admin: %v", err)
 	}
-	if err := tab.Change([]store.Op{del("ops")}, true); err != nil {
+	if err := tab.CheckChange([]store.Op{del("ops")}, true); err != nil {
 		t.Errorf("by a founder: %v", err)
 	}
 }

@@ -41,7 +41,7 @@
 //
 // Exceptions are different, because they are written to be ignored: responses omit
 // the excepted files. Permit.Hides finds them. Responses that can't omit files, such
-// as the hash of a directory, require Permit.Whole.
+// as the hash of a directory, require Permit.CheckWholeGlob.
 //
 // # Locks
 //

@@ -12,11 +12,11 @@ import (
 // Hides reports whether the caller's rule excepts the file at path, so that no
 // result may contain it.
 func (p Permit) Hides(path string) bool {
-	return p.HidesAny() && matches(p.rule.exceptions(), path) && !matches(p.rule.always, path)
+	return p.HidesAny() && matches(p.rule.exceptions(), path) && !matches(p.rule.neverExcepted, path)
 }
 
 // HidesAny reports whether the caller's rule has exceptions.
-func (p Permit) HidesAny() bool { return p.level == byRule && len(p.rule.Except) > 0 }
+func (p Permit) HidesAny() bool { return p.tier == tierRule && len(p.rule.Except) > 0 }
 
 // HidesDir reports whether the caller's rule excepts all files below dir. some
 // reports whether it may except any of them.
@@ -25,15 +25,15 @@ func (p Permit) HidesDir(dir string) (all, some bool) {
 		return false, false
 	}
 	some = overlaps(p.rule.exceptions(), dir)
-	all = some && covers(p.rule.exceptions(), store.Below(dir)) && !overlaps(p.rule.always, dir)
+	all = some && covers(p.rule.exceptions(), store.Below(dir)) && !overlaps(p.rule.neverExcepted, dir)
 	return all, some
 }
 
-// Whole is like Find, but returns an error if the caller's rule may except a file
+// CheckWholeGlob is like Find, but returns an error if the caller's rule may except a file
 // that g matches.
-func (p Permit) Whole(g *store.Glob) *store.Error {
-	err := p.Find(g)
-	if err == nil && p.HidesAny() && overlaps(p.rule.exceptions(), g.Literal()) && !covers(p.rule.always, g) {
+func (p Permit) CheckWholeGlob(g *store.Glob) *store.Error {
+	err := p.CheckGlob(g)
+	if err == nil && p.HidesAny() && overlaps(p.rule.exceptions(), g.Literal()) && !covers(p.rule.neverExcepted, g) {
 		err = p.denied("read all of it", g.String())
 	}
 	return err
@@ -49,10 +49,10 @@ func (p Permit) Exceptions() string {
 
 // ReadRights returns a text that is not empty, and that differs if callers may read different files.
 func (p Permit) ReadRights() string {
-	if p.level != byRule {
-		return fmt.Sprint(p.level)
+	if p.tier != tierRule {
+		return fmt.Sprint(p.tier)
 	}
-	return fmt.Sprintf("%q", [][]string{texts(p.rule.Read), texts(p.rule.Write), texts(p.rule.always), texts(p.rule.Except)})
+	return fmt.Sprintf("%q", [][]string{texts(p.rule.Read), texts(p.rule.Write), texts(p.rule.neverExcepted), texts(p.rule.Except)})
 }
 
 // overlaps reports whether one of globs may match dir or a path below it.
@@ -69,9 +69,9 @@ func within(path, dir string) bool {
 // content. The safe reading depends on the line. An exception includes the files below
 // the directory. A right does not, so a new line of this kind is rejected.
 
-// widen returns all readings of the exceptions, followed by globs of the files below their
+// expandExceptions returns all readings of the exceptions, followed by globs of the files below their
 // matches.
-func widen(except []*store.Glob) []*store.Glob {
+func expandExceptions(except []*store.Glob) []*store.Glob {
 	globs := slices.Clone(except)
 	for _, g := range except {
 		for _, text := range exception.Readings(g.String())[1:] {
@@ -96,7 +96,7 @@ func widen(except []*store.Glob) []*store.Glob {
 // exceptions returns globs of all files that the except lines take away.
 func (r *Rule) exceptions() []*store.Glob {
 	if r.excepted == nil { // r may not come from Parse
-		return widen(r.Except)
+		return expandExceptions(r.Except)
 	}
 	return r.excepted
 }

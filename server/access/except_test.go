@@ -53,8 +53,8 @@ func TestExceptHidesWhatWasMeant(t *testing.T) {
 			t.Fatal(err)
 		}
 		for path, want := range map[string]bool{c.hidden: false, c.shown: true} {
-			reads := r.Permit().Read(path) == nil
-			writes := r.Permit().Write(path) == nil
+			reads := r.Permit().CheckRead(path) == nil
+			writes := r.Permit().CheckWrite(path) == nil
 			if reads != want || writes != want {
 				t.Errorf("except %s: %s is readable: %t, writable: %t; want %t", c.except, path, reads, writes, want)
 			}
@@ -62,13 +62,13 @@ func TestExceptHidesWhatWasMeant(t *testing.T) {
 	}
 }
 
-// onlyDirs is a State in which each path is a directory.
-type onlyDirs struct{}
+// dirOnlyState is a State in which each path is a directory.
+type dirOnlyState struct{}
 
-func (onlyDirs) FileAt(string) File { return File{IsDir: true} }
+func (dirOnlyState) FileAt(string) File { return File{IsDir: true} }
 
 func TestNewRightMustNotNameADirectory(t *testing.T) {
-	p := table(map[string]string{"web": "read /old"}).Permit(NewCaller("", Shown{Founder: "admin"}, ""))
+	p := table(map[string]string{"web": "read /old"}).Permit(NewCaller("", ProvenCredentials{Founder: "admin"}, ""))
 	for rule, want := range map[string]bool{
 		"read /app":                false,
 		"write /app\nread /app/**": false,
@@ -76,7 +76,7 @@ func TestNewRightMustNotNameADirectory(t *testing.T) {
 		"read /old":                true,
 	} {
 		c := store.Command{Kind: store.System, Ops: []store.Op{{Path: Dir + "/web", Value: []byte(rule)}}}
-		if accepted := p.In(onlyDirs{}).Check(&c) == nil; accepted != want {
+		if accepted := p.WithState(dirOnlyState{}).CheckCommand(&c) == nil; accepted != want {
 			t.Errorf("%q is accepted: %t, want %t", rule, accepted, want)
 		}
 	}

@@ -12,9 +12,9 @@ import (
 type Expiry struct {
 	Identity string
 	Kind     string // "key", "token" or "cert"
-	// Changed is the time at which the credential was issued, or zero if that is unknown.
-	Changed time.Time
-	Until   time.Time
+	// Issued is the time at which the credential was issued, or zero if that is unknown.
+	Issued time.Time
+	Until  time.Time
 	// Expired is set if Until has passed.
 	Expired bool
 }
@@ -43,7 +43,7 @@ func parseIssued(line string) time.Time {
 // lifetime is unknown, the 30 days decide.
 func (e *Expiry) Due(now time.Time) bool {
 	left := e.Until.Sub(now)
-	return left > 0 && left < min(maxWarning, e.Until.Sub(e.Changed)/4)
+	return left > 0 && left < min(maxWarning, e.Until.Sub(e.Issued)/4)
 }
 
 // String returns a warning with the remedy.
@@ -72,8 +72,8 @@ func (e *Expiry) renewal() string {
 // successor never expires. The result is empty if the lifetime is unknown or too short.
 func (e *Expiry) lifetimeFlag() string {
 	const day = 24 * time.Hour
-	switch life := e.Until.Sub(e.Changed); {
-	case e.Changed.IsZero() || life < time.Minute:
+	switch life := e.Until.Sub(e.Issued); {
+	case e.Issued.IsZero() || life < time.Minute:
 		return ""
 	case life%day == 0:
 		return fmt.Sprintf(" --for %dd", life/day)
@@ -87,12 +87,12 @@ func (e *Expiry) lifetimeFlag() string {
 func (r *Rule) Due(now time.Time) (list []Expiry) {
 	for proof, until := range r.Until {
 		kind, _, _ := strings.Cut(proof, " ")
-		e := Expiry{Identity: r.Name, Kind: kind, Changed: r.issued[proof], Until: until, Expired: !until.After(now)}
+		e := Expiry{Identity: r.Name, Kind: kind, Issued: r.issued[proof], Until: until, Expired: !until.After(now)}
 		outlasts := func(other string) bool {
 			t, expires := r.Until[other]
 			return strings.HasPrefix(other, kind+" ") && (!expires || t.After(until))
 		}
-		if e.Due(now) || e.Expired && !slices.ContainsFunc(r.Proofs, outlasts) {
+		if e.Due(now) || e.Expired && !slices.ContainsFunc(r.Credentials, outlasts) {
 			list = append(list, e)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 func TestRenewalKeepsLifetime(t *testing.T) {
 	now := time.Now()
 	for life, want := range map[time.Duration]string{90 * 24 * time.Hour: "ci --for 90d --token'", 12 * time.Hour: "ci --for 12h0m0s --token'"} {
-		e := Expiry{Identity: "ci", Kind: "token", Changed: now, Until: now.Add(life)}
+		e := Expiry{Identity: "ci", Kind: "token", Issued: now, Until: now.Add(life)}
 		if got := e.String(); !strings.HasSuffix(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}

@@ -14,7 +14,7 @@ type files map[string]File
 
 func (f files) FileAt(path string) File {
 	file := f[path]
-	file.Applied = 100
+	file.StateRev = 100
 	return file
 }
 
@@ -22,21 +22,21 @@ func (f files) FileAt(path string) File {
 // locks permits.
 func TestLocks(t *testing.T) {
 	session := func(author string, ttl int, unchanged time.Duration) File {
-		return File{Rev: 10, Author: author, Value: fmt.Appendf(nil, `{"v":1,"ttl_ms":%d}`, ttl), Unchanged: unchanged}
+		return File{Rev: 10, Author: author, Value: fmt.Appendf(nil, `{"v":1,"ttl_ms":%d}`, ttl), UnchangedFor: unchanged}
 	}
 	st := files{
 		"/session/mine":    session("a", 15000, 0),
 		"/session/live":    session("b", 15000, 5*time.Second),
 		"/session/expired": session("b", 15000, 15*time.Second),
 		"/session/kept":    session("b", 0, 24*time.Hour),
-		"/session/odd":     {Rev: 10, Author: "b", Value: []byte("odd"), Unchanged: time.Minute},
-		"/session/timeout": {Rev: 10, Author: "b", Value: []byte("1800"), Unchanged: 24 * time.Hour},
+		"/session/odd":     {Rev: 10, Author: "b", Value: []byte("odd"), UnchangedFor: time.Minute},
+		"/session/timeout": {Rev: 10, Author: "b", Value: []byte("1800"), UnchangedFor: 24 * time.Hour},
 		"/session/brief":   session("b", 1, 900*time.Millisecond),
 		"/lock/x/e/mine-1": {Rev: 10, Author: "a"},
 		"/lock/x/e/live-1": {Rev: 10, Author: "b"},
 	}
 	tab := table(map[string]string{"a": "key " + key("a") + "\nlock x\nlock deploy/**\n", "old": "key " + key("b") + "\nwrite /session/**\n"})
-	p := tab.Permit(NewCaller("", Shown{Key: key("a")}, "")).In(st)
+	p := tab.Permit(NewCaller("", ProvenCredentials{Key: key("a")}, "")).WithState(st)
 	const missing = -1
 	for _, row := range []struct {
 		op   string // "set" or "del", and the path
@@ -86,23 +86,23 @@ func TestLocks(t *testing.T) {
 		if row.also != "" {
 			c.Conds = append(c.Conds, store.Condition{Path: row.also, Kind: store.Missing})
 		}
-		p.Sign(&c)
-		err := p.Check(&c)
+		p.Stamp(&c)
+		err := p.CheckCommand(&c)
 		if row.want == "" && err != nil || row.want != "" && (err == nil || !strings.Contains(err.Msg, row.want)) {
 			t.Errorf("%+v: %v", row, err)
 		}
 	}
 	del := store.Command{Kind: store.Write, Ops: []store.Op{{Path: "/session/live", Del: true}}}
-	if err := tab.Permit(NewCaller("", Shown{Key: key("b")}, "")).In(st).Check(&del); err != nil {
+	if err := tab.Permit(NewCaller("", ProvenCredentials{Key: key("b")}, "")).WithState(st).CheckCommand(&del); err != nil {
 		t.Errorf("a rule of an earlier version lost a right: %v", err)
 	}
 	del.Conds = []store.Condition{{Path: "/session/live", Kind: store.DirUnchanged, Rev: 9}}
 	reader := table(map[string]string{"a": "key " + key("a") + "\nlock x\nread /**\n"})
-	if reader.Permit(NewCaller("", Shown{Key: key("a")}, "")).In(st).Check(&del) == nil {
+	if reader.Permit(NewCaller("", ProvenCredentials{Key: key("a")}, "")).WithState(st).CheckCommand(&del) == nil {
 		t.Error("a condition on a directory passed for one on the file with its path")
 	}
 	for path, want := range map[string]bool{"/session/live": true, "/lock/x/e": true, "/lock/x/e/live-1": true, "/lock/y/conf": false, "/lock": false} {
-		if err := p.Read(path); (err == nil) != want {
+		if err := p.CheckRead(path); (err == nil) != want {
 			t.Errorf("read %s: %v", path, err)
 		}
 	}
@@ -112,17 +112,17 @@ func TestExceptions(t *testing.T) {
 	tab := table(map[string]string{
 		"page": "key " + key("a") + "\nread /**\nwrite /w/**\nexcept /secret/**\nexcept /**/password\nexcept /w/x\nexcept /lock/**\nlock l\n",
 	})
-	p := tab.Permit(NewCaller("", Shown{Key: key("a")}, ""))
+	p := tab.Permit(NewCaller("", ProvenCredentials{Key: key("a")}, ""))
 	for path, want := range map[string]bool{
 		"/a": true, "/secret": true, "/secret/a": false, "/a/b/password": false, "/a/password/b": false, "/a/passwords/b": true, "/w/x/y": false,
 		"/lock/l/conf": true, "/lock/m/conf": false, "/ctl/node/1/addr": true,
 	} {
-		if err := p.Read(path); (err == nil) != want || p.Hides(path) == want {
+		if err := p.CheckRead(path); (err == nil) != want || p.Hides(path) == want {
 			t.Errorf("read %s: %v, hidden: %v", path, err, p.Hides(path))
 		}
 	}
 	for path, want := range map[string]bool{"/w/a": true, "/w/x": false, "/w/password": false} {
-		if err := p.Write(path); (err == nil) != want {
+		if err := p.CheckWrite(path); (err == nil) != want {
 			t.Errorf("write %s: %v", path, err)
 		}
 	}
@@ -131,7 +131,7 @@ func TestExceptions(t *testing.T) {
 		"/lock/l/e/*": {true, true}, "/lock/**": {false, false},
 	} {
 		g, _ := store.CompileGlob(glob)
-		if got := [2]bool{p.Find(g) == nil, p.Whole(g) == nil}; got != want {
+		if got := [2]bool{p.CheckGlob(g) == nil, p.CheckWholeGlob(g) == nil}; got != want {
 			t.Errorf("%s: %v, want %v", glob, got, want)
 		}
 	}
@@ -160,12 +160,12 @@ func TestExpiry(t *testing.T) {
 		"own": "key " + key("b") + "\nadmin\n",
 	}
 	tab := newTable(7, rules)
-	if err := tab.Permit(NewCaller("", Shown{}, "old")).Known(); err == nil || !strings.Contains(err.Msg, "the token of web expired on ") ||
+	if err := tab.Permit(NewCaller("", ProvenCredentials{}, "old")).CheckKnown(); err == nil || !strings.Contains(err.Msg, "the token of web expired on ") ||
 		!strings.Contains(err.Msg, "'doozer access add web --token'") {
 		t.Errorf("an expired token: %v", err)
 	}
-	p := tab.Permit(NewCaller("", Shown{}, "new"))
-	if err := p.Read("/a"); err != nil || p.Expires().Sub(now).Round(time.Minute) != 24*time.Hour {
+	p := tab.Permit(NewCaller("", ProvenCredentials{}, "new"))
+	if err := p.CheckRead("/a"); err != nil || p.Expires().Sub(now).Round(time.Minute) != 24*time.Hour {
 		t.Errorf("a valid token: %v, expires %v", err, p.Expires())
 	}
 	if due := tab.Due(now); len(due) != 1 || due[0].Identity != "web" || !strings.Contains(due[0].String(), "the token of web expires on") {
@@ -174,7 +174,7 @@ func TestExpiry(t *testing.T) {
 	if due := tab.Due(now.Add(48 * time.Hour)); len(due) != 2 || !due[0].Expired || due[0].Identity != "ops" || due[1].Until.Before(now) {
 		t.Errorf("after all have expired: %v", due)
 	}
-	if err := tab.Change([]store.Op{{Path: Dir + "/own", Del: true}}, false); err == nil {
+	if err := tab.CheckChange([]store.Op{{Path: Dir + "/own", Del: true}}, false); err == nil {
 		t.Error("the last admin without an expiry time was removed")
 	}
 	r, err := Parse("web", rules["web"])
@@ -194,9 +194,9 @@ func TestExpiry(t *testing.T) {
 // TestIsSweep checks which refused lists stay out of the audit log.
 func TestIsSweep(t *testing.T) {
 	tab := table(map[string]string{"a": "key " + key("a") + "\nlock x\n", "b": "key " + key("b") + "\nread /app/**\n"})
-	holder := tab.Permit(NewCaller("", Shown{Key: key("a")}, ""))
-	reader := tab.Permit(NewCaller("", Shown{Key: key("b")}, ""))
-	stranger := tab.Permit(NewCaller("", Shown{Key: key("c")}, ""))
+	holder := tab.Permit(NewCaller("", ProvenCredentials{Key: key("a")}, ""))
+	reader := tab.Permit(NewCaller("", ProvenCredentials{Key: key("b")}, ""))
+	stranger := tab.Permit(NewCaller("", ProvenCredentials{Key: key("c")}, ""))
 	for glob, want := range map[string]bool{
 		"/lock/**": false, "/lock/*/**": true, "/lock/shop/order/*/**": false,
 		"/service/*/*": true, "/barrier/*/*": true, "/flag-seen/*/*": true,

@@ -12,7 +12,7 @@ import (
 // leaves the credentials alone. If two globs overlap, but neither covers the other, r keeps neither.
 func (r *Rule) Narrow(other *Rule) (withdrawn []string) {
 	old := *r
-	*r = Rule{Name: old.Name, Proofs: old.Proofs, Until: old.Until, issued: old.issued, Limit: old.Limit}
+	*r = Rule{Name: old.Name, Credentials: old.Credentials, Until: old.Until, issued: old.issued, Limit: old.Limit}
 	for _, line := range old.rights() {
 		if other.grants(line) {
 			r.grant(line)
@@ -28,7 +28,7 @@ func (r *Rule) Narrow(other *Rule) (withdrawn []string) {
 	}
 	r.Except = slices.Clone(old.Except)
 	for _, g := range other.Except {
-		isNew := slices.ContainsFunc(widen([]*store.Glob{g}), func(hidden *store.Glob) bool { return !covers(old.exceptions(), hidden) })
+		isNew := slices.ContainsFunc(expandExceptions([]*store.Glob{g}), func(hidden *store.Glob) bool { return !covers(old.exceptions(), hidden) })
 		if isNew {
 			r.Except = append(r.Except, g)
 			withdrawn = append(withdrawn, "access to "+g.String())

@@ -28,9 +28,9 @@ const (
 type Rule struct {
 	// Name is the name of the identity and of the file.
 	Name string
-	// Proofs are the key, token and cert lines, with a single space: "key
+	// Credentials are the key, token and cert lines, with a single space: "key
 	// sha256:...".
-	Proofs []string
+	Credentials []string
 	// Until has the expiry times of the Proofs that expire.
 	Until map[string]time.Time
 	// Read and Write are globs. Files that match Write may also be read. Neither
@@ -49,8 +49,8 @@ type Rule struct {
 	issued   map[string]time.Time // of the Proofs that follow a line of IssuedLine
 	locks    []lockFiles          // of Locks
 	excepted []*store.Glob        // Except, after widen
-	// always are the readable files to which Except does not apply.
-	always []*store.Glob
+	// neverExcepted are the readable files to which Except does not apply.
+	neverExcepted []*store.Glob
 }
 
 // CheckName returns an error if name is not a valid name for an identity. The
@@ -93,16 +93,16 @@ func Parse(name, text string) (*Rule, error) {
 		if err := r.parseLine(words); err != nil {
 			return nil, fmt.Errorf("line %d: %w", n, err)
 		}
-		if isProof(words[0]) && !issued.IsZero() {
-			r.issued[r.Proofs[len(r.Proofs)-1]] = issued
+		if isCredential(words[0]) && !issued.IsZero() {
+			r.issued[r.Credentials[len(r.Credentials)-1]] = issued
 		}
 		issued = time.Time{}
 	}
 	if r.Admin && len(r.Except) > 0 {
 		return nil, errors.New("a rule with an admin line can't have exceptions: admins can change their own rule")
 	}
-	r.always = append(r.lockGlobs(), publicGlobs...)
-	r.excepted = widen(r.Except)
+	r.neverExcepted = append(r.lockGlobs(), publicGlobs...)
+	r.excepted = expandExceptions(r.Except)
 	return r, nil
 }
 
@@ -120,8 +120,8 @@ func (r *Rule) parseLine(words []string) error {
 	if !ok {
 		return fmt.Errorf("%q is unknown: a line begins with key, token, cert, read, write, except, lock, session, limit or admin", word)
 	}
-	if isProof(word) && len(args) == 3 && args[1] == "until" {
-		return r.parseProof(word, args[0], args[2])
+	if isCredential(word) && len(args) == 3 && args[1] == "until" {
+		return r.parseCredential(word, args[0], args[2])
 	}
 	if len(args) != want {
 		return fmt.Errorf("%q takes %s, but this line has %d", word, [...]string{"no argument", "one argument"}[want], len(args))
@@ -148,22 +148,22 @@ func (r *Rule) parseLine(words []string) error {
 		globs := map[string]*[]*store.Glob{"read": &r.Read, "write": &r.Write, "except": &r.Except}[word]
 		*globs = append(*globs, g)
 	default:
-		return r.parseProof(word, args[0], "")
+		return r.parseCredential(word, args[0], "")
 	}
 	return nil
 }
 
-// isProof reports whether a line that begins with word has a credential.
-func isProof(word string) bool { return word == "key" || word == "token" || word == "cert" }
+// isCredential reports whether a line that begins with word has a credential.
+func isCredential(word string) bool { return word == "key" || word == "token" || word == "cert" }
 
-// parseProof adds a credential, which expires at the time until. An empty until
+// parseCredential adds a credential, which expires at the time until. An empty until
 // means never.
-func (r *Rule) parseProof(word, value, until string) error {
-	if err := checkProof(word, value); err != nil {
+func (r *Rule) parseCredential(word, value, until string) error {
+	if err := checkCredential(word, value); err != nil {
 		return err
 	}
 	proof := word + " " + value
-	r.Proofs = append(r.Proofs, proof)
+	r.Credentials = append(r.Credentials, proof)
 	if until == "" {
 		return nil
 	}
@@ -178,8 +178,8 @@ func (r *Rule) parseProof(word, value, until string) error {
 	return nil
 }
 
-// checkProof returns an error if value is not a valid argument of word.
-func checkProof(word, value string) error {
+// checkCredential returns an error if value is not a valid argument of word.
+func checkCredential(word, value string) error {
 	if word == "cert" {
 		return nil
 	}
@@ -203,7 +203,7 @@ func HashToken(token string) string {
 // Text returns the rule in the format that Parse reads.
 func (r *Rule) Text() string {
 	var b strings.Builder
-	for _, p := range r.Proofs {
+	for _, p := range r.Credentials {
 		if t, ok := r.issued[p]; ok {
 			b.WriteString(IssuedLine(t))
 		}

@@ -50,7 +50,7 @@ func newTable(rev int64, files map[string]string) *Table {
 func (t *Table) add(r *Rule) {
 	t.rules[r.Name] = r
 	t.hasLocks = t.hasLocks || r.hasSessions()
-	for _, p := range r.Proofs {
+	for _, p := range r.Credentials {
 		if !slices.Contains(t.owners[p], r.Name) {
 			t.owners[p] = append(t.owners[p], r.Name)
 		}
@@ -64,7 +64,7 @@ func (t *Table) Rev() int64 { return t.rev }
 // time.
 func (t *Table) admins() (n int) {
 	for _, r := range t.rules {
-		if r.Admin && len(r.Proofs) > len(r.Until) {
+		if r.Admin && len(r.Credentials) > len(r.Until) {
 			n++
 		}
 	}
@@ -74,10 +74,10 @@ func (t *Table) admins() (n int) {
 // HasLocks reports whether a rule has a lock or session line.
 func (t *Table) HasLocks() bool { return t.hasLocks }
 
-// Change returns an error if ops, which must all be for files below Dir, are not a
+// CheckChange returns an error if ops, which must all be for files below Dir, are not a
 // valid change of the rules. The error explains how to fix it. Founders may remove
 // the last admin, because they are admins themselves.
-func (t *Table) Change(ops []store.Op, founder bool) error {
+func (t *Table) CheckChange(ops []store.Op, founder bool) error {
 	next := &Table{rules: maps.Clone(t.rules), owners: map[string][]string{}}
 	var changed []string
 	for i := range ops {
@@ -97,7 +97,7 @@ func (t *Table) Change(ops []store.Op, founder bool) error {
 		next.add(next.rules[name])
 	}
 	for _, name := range changed {
-		for _, p := range next.rules[name].Proofs {
+		for _, p := range next.rules[name].Credentials {
 			if owners := next.owners[p]; len(owners) > 1 {
 				return fmt.Errorf("two rules would have the line %q: %s; it must identify a single caller, so remove it from one of them",
 					p, strings.Join(owners, " and "))

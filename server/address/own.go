@@ -6,9 +6,9 @@ import (
 	"strconv"
 )
 
-// Own has the addresses of a node. An empty field means that its flag is missing and
+// NodeAddrs has the addresses of a node. An empty field means that its flag is missing and
 // no default has been chosen yet.
-type Own struct {
+type NodeAddrs struct {
 	// Listen and PeerListen are the addresses of the listeners.
 	Listen, PeerListen string
 	// Advertise and PeerAdvertise are the addresses that clients and peers dial.
@@ -25,20 +25,20 @@ type Own struct {
 // program on another machine would connect to its own machine. If given has no host,
 // Web gets the host of Advertise or PeerAdvertise. A host that forwards another port
 // to the listener does not qualify, because it may not forward the web port.
-func (o *Own) AdvertiseWeb(given, web, clients, peers string) {
-	o.Web = ""
+func (addrs *NodeAddrs) AdvertiseWeb(given, web, clients, peers string) {
+	addrs.Web = ""
 	if IsLoopback(web) || IsLoopback(given) {
 		return
 	}
 	_, port := Split(web)
-	if host := Host(given); !IsAny(host) {
-		o.Web = net.JoinHostPort(host, strconv.Itoa(port))
+	if host := Host(given); !IsUnspecified(host) {
+		addrs.Web = net.JoinHostPort(host, strconv.Itoa(port))
 		return
 	}
-	for _, a := range [...]struct{ dialled, listener string }{{o.Advertise, clients}, {o.PeerAdvertise, peers}} {
+	for _, a := range [...]struct{ dialled, listener string }{{addrs.Advertise, clients}, {addrs.PeerAdvertise, peers}} {
 		host, dialled := Split(a.dialled)
-		if _, listens := Split(a.listener); dialled == listens && !IsLoopback(a.dialled) && !IsAny(host) {
-			o.Web = net.JoinHostPort(host, strconv.Itoa(port))
+		if _, listens := Split(a.listener); dialled == listens && !IsLoopback(a.dialled) && !IsUnspecified(host) {
+			addrs.Web = net.JoinHostPort(host, strconv.Itoa(port))
 			return
 		}
 	}
@@ -48,65 +48,65 @@ func (o *Own) AdvertiseWeb(given, web, clients, peers string) {
 // missing: the same host, and a port that is higher by 10. If the advertised client
 // address differs from the listening one, the advertised peer address differs in the
 // same way.
-func (o *Own) DerivePeers() {
-	host, listen := Split(o.Listen)
-	if o.PeerListen == "" && listen == 0 {
-		o.PeerListen = net.JoinHostPort(host, "0")
+func (addrs *NodeAddrs) DerivePeers() {
+	host, listen := Split(addrs.Listen)
+	if addrs.PeerListen == "" && listen == 0 {
+		addrs.PeerListen = net.JoinHostPort(host, "0")
 	}
-	o.PeerListen = cmp.Or(o.PeerListen, net.JoinHostPort(host, strconv.Itoa(listen+10)))
-	_, peers := Split(o.PeerListen)
-	if o.PeerAdvertise == "" && o.Advertise != "" && peers != 0 {
-		host, advertised := Split(o.Advertise)
-		o.PeerAdvertise = net.JoinHostPort(host, strconv.Itoa(peers+advertised-listen))
+	addrs.PeerListen = cmp.Or(addrs.PeerListen, net.JoinHostPort(host, strconv.Itoa(listen+10)))
+	_, peers := Split(addrs.PeerListen)
+	if addrs.PeerAdvertise == "" && addrs.Advertise != "" && peers != 0 {
+		host, advertised := Split(addrs.Advertise)
+		addrs.PeerAdvertise = net.JoinHostPort(host, strconv.Itoa(peers+advertised-listen))
 	}
 }
 
-// AsMember returns the address that peers would dial if this node were a member:
+// PeerAddrIfMember returns the address that peers would dial if this node were a member:
 // --peer-listen, or the default peer port on the host of --listen. It returns "" if
 // they can't reach the node.
-func (o *Own) AsMember() string {
-	if o.PeerListen != "" {
-		if _, port := Split(o.PeerListen); port == 0 {
+func (addrs *NodeAddrs) PeerAddrIfMember() string {
+	if addrs.PeerListen != "" {
+		if _, port := Split(addrs.PeerListen); port == 0 {
 			return ""
 		}
-		return o.PeerListen
+		return addrs.PeerListen
 	}
-	if IsLoopback(o.Listen) {
+	if IsLoopback(addrs.Listen) {
 		return ""
 	}
 	_, port := Split(DefaultPeers)
-	return net.JoinHostPort(Host(o.Listen), strconv.Itoa(port))
+	return net.JoinHostPort(Host(addrs.Listen), strconv.Itoa(port))
 }
 
-// Home describes the peer address of a node that has a data directory.
-type Home struct {
+// ClusterEntry describes the peer address of a node that has a data directory.
+type ClusterEntry struct {
 	// Given is the node's address in --cluster. It may lead to the node through a
 	// forwarded port.
 	Given string
 	// Listened is the address at which the node listened when Given last changed, or
 	// "" if that is unknown.
 	Listened string
-	// Dialled means that other first members dial Given.
-	Dialled bool
-	// Current means that --cluster is set, so Given is not from an earlier start.
-	Current bool
+	// PeersDialIt means that other first members dial Given.
+	PeersDialIt bool
+	// FlagIsSet means that --cluster is set, so Given is not from an earlier start.
+	FlagIsSet bool
 }
 
 // AdvertisePeers chooses PeerAdvertise if --peer-advertise is missing. The default is
 // the address in --cluster. listens, the address of the listener, is used if
 // --cluster is missing too, or if the node used to listen at Given and now has
 // another --peer-listen. AdvertisePeers reports whether the choice is a guess.
-func (o *Own) AdvertisePeers(h Home, listens string) (guess bool) {
-	if o.PeerAdvertise != "" {
+func (addrs *NodeAddrs) AdvertisePeers(h ClusterEntry, listens string) (guess bool) {
+	if addrs.PeerAdvertise != "" {
 		return false
 	}
-	o.PeerAdvertise = h.Given
+	addrs.PeerAdvertise = h.Given
 	before := cmp.Or(h.Listened, h.Given)
 	switch {
-	case h.Dialled && o.PeerListen == before:
+	case h.PeersDialIt && addrs.PeerListen == before:
 		return false
-	case !h.Dialled, !h.Current, reaches(h.Given, before):
-		o.PeerAdvertise = WithHost(listens, o.Advertise, h.Given)
+	case !h.PeersDialIt, !h.FlagIsSet, reaches(h.Given, before):
+		addrs.PeerAdvertise = WithHost(listens, addrs.Advertise, h.Given)
 		return false
 	}
 	return true
@@ -117,5 +117,5 @@ func (o *Own) AdvertisePeers(h Home, listens string) (guess bool) {
 func reaches(addr, listen string) bool {
 	_, port := Split(addr)
 	host, at := Split(listen)
-	return addr == listen || IsAny(host) && port == at
+	return addr == listen || IsUnspecified(host) && port == at
 }

@@ -13,7 +13,7 @@ func TestBesideClients(t *testing.T) {
 		{":8046", "h4:18046", "", ":8056", "h4:18056"}, // forwarded ports of a container
 		{"h4:8046", "", "h4:7777", "h4:7777", ""},
 	} {
-		o := Own{Listen: c.listen, Advertise: c.advertise, PeerListen: c.peers}
+		o := NodeAddrs{Listen: c.listen, Advertise: c.advertise, PeerListen: c.peers}
 		o.DerivePeers()
 		if o.PeerListen != c.wantListen || o.PeerAdvertise != c.wantAdvertise {
 			t.Errorf("%+v: listens at %q, advertises %q", c, o.PeerListen, o.PeerAdvertise)
@@ -34,7 +34,7 @@ func TestMemberAddress(t *testing.T) {
 		{"0.0.0.0:8046", "", "0.0.0.0:8056"},
 		{"[2001:db8::1]:8046", "", "[2001:db8::1]:8056"},
 	} {
-		if got := (&Own{Listen: c.listen, PeerListen: c.peers}).AsMember(); got != c.want {
+		if got := (&NodeAddrs{Listen: c.listen, PeerListen: c.peers}).PeerAddrIfMember(); got != c.want {
 			t.Errorf("--listen %s --peer-listen %q: peers would dial %q, want %q", c.listen, c.peers, got, c.want)
 		}
 	}
@@ -59,7 +59,7 @@ func TestAdvertiseWeb(t *testing.T) {
 		{"no name", ":8000", "[::]:8000", "127.0.0.1:8046", "127.0.0.1:8046", "127.0.0.1:8056", "127.0.0.1:8056", ""},
 		{"no host", ":8000", "[::]:8000", "[::]:8046", "[::]:8046", "[::]:8056", "[::]:8056", ""},
 	} {
-		o := Own{Advertise: c.advertise, PeerAdvertise: c.peerAdvertise}
+		o := NodeAddrs{Advertise: c.advertise, PeerAdvertise: c.peerAdvertise}
 		o.AdvertiseWeb(c.given, c.web, c.clients, c.peers)
 		if o.Web != c.want {
 			t.Errorf("%s: advertises %q, want %q", c.name, o.Web, c.want)

@@ -53,7 +53,7 @@ type Recorder struct {
 	now      func() time.Time
 	log      *slog.Logger
 	refusals repeatlog.Log
-	uses     uses
+	uses     useSet
 }
 
 // New returns a Recorder. It calls count for each rejection, with the reason, and
@@ -68,8 +68,8 @@ func (r *Recorder) Run(ctx context.Context) {
 	r.refusals.Close()
 }
 
-// Audits reports whether there is an audit log.
-func (r *Recorder) Audits() bool { return r.audit != nil }
+// HasAuditLog reports whether there is an audit log.
+func (r *Recorder) HasAuditLog() bool { return r.audit != nil }
 
 // FirstUse reports whether the audit log lacks a call of identity from host.
 func (r *Recorder) FirstUse(identity, host string) bool {
@@ -123,8 +123,8 @@ func (r *Recorder) Record(event string, n Notice) {
 // maxUses is the number of identities and hosts after which uses forgets all.
 const maxUses = 10_000
 
-// uses holds the identities that have made calls, with the hosts of the callers.
-type uses struct {
+// useSet holds the identities that have made calls, with the hosts of the callers.
+type useSet struct {
 	mu    sync.Mutex
 	known map[use]bool
 }
@@ -132,7 +132,7 @@ type uses struct {
 type use struct{ identity, host string }
 
 // add reports whether u is new.
-func (s *uses) add(u use) bool {
+func (s *useSet) add(u use) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.known[u] {

@@ -40,8 +40,8 @@ const (
 	// auditRetry is the interval between attempts to open a file that can't be
 	// written.
 	auditRetry = 10 * time.Second
-	// auditWrite limits a write to a pipe whose reader is blocked.
-	auditWrite = time.Second
+	// auditWriteTimeout limits a write to a pipe whose reader is blocked.
+	auditWriteTimeout = time.Second
 )
 
 func newAudit(path string, log *slog.Logger) *auditFile {
@@ -162,7 +162,7 @@ func (a *auditFile) write(n audit.Notice) {
 	if a.lastErr.Load() != nil {
 		start = "\n" // the last line may be incomplete
 	}
-	_ = a.f.SetWriteDeadline(time.Now().Add(auditWrite)) // fails for regular files, which need no deadline
+	_ = a.f.SetWriteDeadline(time.Now().Add(auditWriteTimeout)) // fails for regular files, which need no deadline
 	if _, err := a.f.WriteString(start + string(line) + "\n"); err != nil {
 		a.dropped.Add(1)
 		a.fail(err)

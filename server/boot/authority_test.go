@@ -45,7 +45,7 @@ func TestAuthorityExpires(t *testing.T) {
 			{"the intermediate has expired", join(node, middle(-1)), root(900), -1, "CN=middle expired", "authority CN=middle is valid from 1990"},
 		} {
 			k := openChain(t, row.chain, row.roots)
-			s := &security{keys: k}
+			s := &authenticator{keys: k}
 			if got := s.expiryWarning(); !strings.Contains(got, row.warning) || (got == "") != (row.warning == "") {
 				t.Errorf("%s: warning %q, want %q", row.name, got, row.warning)
 			}

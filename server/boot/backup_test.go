@@ -29,7 +29,7 @@ func TestBackupYieldsDiskSpace(t *testing.T) {
 		go func() { _ = w.CloseWithError(db.Backup(t.Context(), w)) }()
 		synctest.Sleep(checkFilesInterval)
 
-		free.Store(n.disk.reserve() - 1)
+		free.Store(n.disk.reserveBytes() - 1)
 		synctest.Sleep(2 * checkFilesInterval)
 		if _, err := io.Copy(io.Discard, r); !errors.Is(err, client.ErrOverloaded) {
 			t.Errorf("the stalled backup: %v", err)

@@ -74,7 +74,7 @@ func TestDiskWarning(t *testing.T) {
 	if free := n.disk.freeBytes.Load(); free <= 0 || free > 1<<60 {
 		t.Errorf("%d bytes are free", free)
 	}
-	n.disk.freeBytes.Store(n.disk.reserve())
+	n.disk.freeBytes.Store(n.disk.reserveBytes())
 	if w := n.warnings(); w != "" {
 		t.Errorf("with enough space: %q", w)
 	}
@@ -96,15 +96,15 @@ func TestRepairWaitsForRoom(t *testing.T) {
 				if isFull.Load() && filepath.Base(dir) == full {
 					return 0, nil
 				}
-				return smallFiles, nil // the log has already allocated its next segment
+				return smallFilesBytes, nil // the log has already allocated its next segment
 			}
 			n := c.startWith("a", cfg)
 			c.fill()
-			segment := n.wal.Newest()
+			segment := n.wal.NewestSegment()
 			isFull.Store(true)
 			c.harm("a", datadir.StateFile, flipBit)
 			poll.Until(t, "the repair is put off", func() bool { return strings.Contains(c.logs.String(), errNoRoom.Error()) })
-			if n.wal.Newest() != segment {
+			if n.wal.NewestSegment() != segment {
 				t.Error("the log has begun a new segment")
 			}
 			isFull.Store(false)
@@ -138,7 +138,7 @@ func TestLogOnItsOwnDisk(t *testing.T) {
 		c.repaired("a", 1)
 		c.stop("a")
 		c.damage("a", datadir.LogDir, os.Remove)
-		if old, err := datadir.Recall(dir); err != nil || !old.LogElsewhere {
+		if old, err := datadir.Salvage(dir); err != nil || !old.LogElsewhere {
 			t.Errorf("after a repair, the node recalls %+v, %v", old, err)
 		}
 	})

@@ -27,7 +27,7 @@ func (n *Node) listenEtcd() (err error) {
 		return err
 	}
 	n.addrs.Etcd = ports.DialAddr(n.cfg.Etcd, n.etcdLis)
-	if host, port, _ := net.SplitHostPort(n.addrs.Etcd); address.IsAny(host) {
+	if host, port, _ := net.SplitHostPort(n.addrs.Etcd); address.IsUnspecified(host) {
 		n.addrs.Etcd = net.JoinHostPort(address.Host(n.addrs.Advertise), port)
 	}
 	return nil
@@ -46,8 +46,8 @@ func (n *Node) openEtcd() error {
 		return fmt.Errorf("--etcd: %w", err)
 	}
 	cfg := etcd.Config{
-		Listener: n.etcdLis, Surplus: n.etcdLis.Surplus, Identify: identifyConn, Gate: n.server.Local().Gate(), Limits: n.cfg.limits, Store: db,
-		Name: n.id.Name, State: n.machine, Node: n.server.Local(), Fresh: n.server.Local().Freshness(),
+		Listener: n.etcdLis, Surplus: n.etcdLis.Surplus, Identify: identifyConn, Admission: n.server.InProcessAPI().Admission(), Limits: n.cfg.limits, Store: db,
+		Name: n.id.Name, State: n.machine, Node: n.server.InProcessAPI(), Fresh: n.server.InProcessAPI().Freshness(),
 		HasData: n.member.HasData, Raft: n.consensus.Status, DBSize: func() int64 { return CheckpointSize(n.cfg.DataDir) },
 		ElectionTimeout: n.cfg.ElectionTimeout, Metrics: n.metrics.Registry(), Log: n.cfg.Logger,
 	}
@@ -62,13 +62,13 @@ func (n *Node) openEtcd() error {
 	return nil
 }
 
-// loopbackConn is the AuthInfo of a connection that stays on this machine. It may send a token
+// loopbackAuthInfo is the AuthInfo of a connection that stays on this machine. It may send a token
 // without TLS.
-type loopbackConn struct{ credentials.AuthInfo }
+type loopbackAuthInfo struct{ credentials.AuthInfo }
 
 func identifyConn(remote net.Addr, state *tls.ConnectionState) credentials.AuthInfo {
 	if address.IsLoopback(remote.String()) {
-		return loopbackConn{keys.CallerOf(state)}
+		return loopbackAuthInfo{keys.CallerOf(state)}
 	}
 	return keys.CallerOf(state)
 }

@@ -92,7 +92,7 @@ func TestForeignPeersBeforeTheFounding(t *testing.T) {
 
 // founded reports whether the data directory of n says that its cluster is founded.
 func founded(t *testing.T, n *Node) bool {
-	past, err := datadir.OpenPast(n.cfg.DataDir)
+	past, err := datadir.OpenRunTracker(n.cfg.DataDir)
 	if err != nil {
 		t.Fatal(err)
 	}

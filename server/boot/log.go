@@ -10,16 +10,16 @@ import (
 
 // openLog opens the log, and repairs damage in it that the checkpoint covers.
 func (n *Node) openLog() (err error) {
-	past := n.member.Past()
+	past := n.member.Runs()
 	n.wal, err = wal.Open(wal.Options{
 		Dir: filepath.Join(n.cfg.DataDir, datadir.LogDir), BootstrapID: n.id.BootstrapID(), Node: n.id.ID,
 		SegmentSize: n.cfg.SegmentBytes, OnSync: n.observeSync,
-		Newest: past.Segment(), OnSegment: past.RecordSegment, Checkpoint: n.verifyCheckpoint,
+		NewestSegment: past.Segment(), OnSegment: past.RecordSegment, Checkpoint: n.verifyCheckpoint,
 	})
 	if err != nil {
 		return err
 	}
-	if t := n.wal.Torn(); t != nil {
+	if t := n.wal.TornTail(); t != nil {
 		// Expected after a crash or a power cut. The write was never acknowledged.
 		n.cfg.Logger.Warn("removed an incomplete write from the end of the log", "segment", t.Segment, "offset", t.Offset, "bytes", t.Bytes)
 	}

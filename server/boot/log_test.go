@@ -132,7 +132,7 @@ func TestNewestSegmentIsDeleted(t *testing.T) {
 		simulateAs(t, name, func(t *testing.T, c *testCluster) {
 			cfg := c.startSingle()
 			c.setNumbered(1, 40)
-			past := c.nodes["a"].member.Past()
+			past := c.nodes["a"].member.Runs()
 			c.stop("a")
 			if behind != nil {
 				if err := past.RecordSegment(behind(past.Segment())); err != nil {

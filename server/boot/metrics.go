@@ -29,10 +29,10 @@ func (n *Node) registerMetrics() {
 	}
 	gauge("doozer_certificate_overdue",
 		"1 if a certificate in the node's chain should have been renewed: less than a quarter of its lifetime and less than 30 days remain.", nil,
-		func() float64 { return flag(n.security.expiryWarning() != "") })
-	if n.security.pki {
+		func() float64 { return flag(n.auth.expiryWarning() != "") })
+	if n.auth.pki {
 		gauge("doozer_certificate_expiry_seconds", "Seconds until a certificate in the node's chain expires. Only with --tls.", nil,
-			func() float64 { return time.Until(n.security.keys.File().Expires()).Seconds() })
+			func() float64 { return time.Until(n.auth.keys.File().Expires()).Seconds() })
 	}
 	gauge("doozer_access_expiring", "Key files and access tokens of clients that expire soon, or have expired without a successor.", nil,
 		func() float64 { return float64(len(n.machine.Rules().Due(time.Now()))) })
@@ -43,7 +43,7 @@ func (n *Node) registerMetrics() {
 	gauge("doozer_disk_free_bytes", "Free bytes on the disk of the data directory.", nil,
 		func() float64 { return float64(n.disk.freeBytes.Load()) })
 	gauge("doozer_disk_reserve_bytes", "Free bytes that checkpoints, snapshots and the log may need soon. The node warns if there are fewer.", nil,
-		func() float64 { return float64(n.disk.reserve()) })
+		func() float64 { return float64(n.disk.reserveBytes()) })
 	n.metrics.Registry().MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "doozer_disk_repairs_total", Help: "Repairs of damage in the data directory, including those before the last start.",
 	}, func() float64 { return float64(n.repairs.get(n.cfg.DataDir).Count) }))

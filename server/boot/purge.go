@@ -70,7 +70,7 @@ func (n *Node) purgeWhenDue(ctx context.Context) {
 // purge removes the forgotten past from the files, unless that is done.
 func (n *Node) purge(ctx context.Context) error {
 	rev := n.lastForget()
-	if rev <= n.member.Past().Purged() || ctx.Err() != nil {
+	if rev <= n.member.Runs().Purged() || ctx.Err() != nil {
 		return ctx.Err()
 	}
 	if n.disk.isLow() { // all nodes purge at once, and a full disk stops a node
@@ -83,7 +83,7 @@ func (n *Node) purge(ctx context.Context) error {
 	if !done.newLog {
 		return errors.New("the old part of the log has entries that are not committed yet")
 	}
-	if err := n.member.Past().Change(func(f *datadir.Facts) { f.Purged = rev }); err != nil {
+	if err := n.member.Runs().Update(func(f *datadir.RunRecords) { f.Purged = rev }); err != nil {
 		return err
 	}
 	n.cfg.Logger.Info("removed the forgotten past from the disk", "rev", rev)

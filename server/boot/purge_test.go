@@ -29,7 +29,7 @@ func TestPurgeWaitsForRoomAndForCommits(t *testing.T) {
 		wantPutOff := func(why string) {
 			t.Helper()
 			poll.Until(t, "the node warns: "+why, func() bool { return strings.Contains(n.warnings(), why) })
-			if rev := n.member.Past().Purged(); rev != 0 {
+			if rev := n.member.Runs().Purged(); rev != 0 {
 				t.Fatalf("the node has recorded a purge at rev %d", rev)
 			}
 		}
@@ -49,9 +49,9 @@ func TestPurgeWaitsForRoomAndForCommits(t *testing.T) {
 		wantPutOff("not committed yet")
 
 		c.start(followers...)
-		poll.Until(t, "the purge is done", func() bool { return n.member.Past().Purged() == n.lastForget() })
-		segment := n.wal.Newest()
-		if err := n.purge(t.Context()); err != nil || n.wal.Newest() != segment {
+		poll.Until(t, "the purge is done", func() bool { return n.member.Runs().Purged() == n.lastForget() })
+		segment := n.wal.NewestSegment()
+		if err := n.purge(t.Context()); err != nil || n.wal.NewestSegment() != segment {
 			t.Errorf("a second purge has written the files again, or failed: %v", err)
 		}
 	})

@@ -130,9 +130,9 @@ func intact(*testing.T, string) {}
 
 // asOldCopy makes a directory lack the last run that the other nodes have met.
 func asOldCopy(t *testing.T, dir string) {
-	past, err := datadir.OpenPast(filepath.Join(dir, "..", "b"))
+	past, err := datadir.OpenRunTracker(filepath.Join(dir, "..", "b"))
 	if err == nil {
-		err = past.Change(func(f *datadir.Facts) {
+		err = past.Update(func(f *datadir.RunRecords) {
 			met := f.Peers[1]
 			met.Run++
 			f.Peers[1] = met
@@ -143,11 +143,11 @@ func asOldCopy(t *testing.T, dir string) {
 	}
 }
 
-// asLost marks a directory as a node does when its leader shows that it has lost entries.
-func asLost(t *testing.T, dir string) {
-	past, err := datadir.OpenPast(dir)
+// markUnusable marks a directory as a node does when its leader shows that it has lost entries.
+func markUnusable(t *testing.T, dir string) {
+	past, err := datadir.OpenRunTracker(dir)
 	if err == nil {
-		err = past.Change(func(f *datadir.Facts) { f.Lost = "it has lost entries" })
+		err = past.Update(func(f *datadir.RunRecords) { f.Lost = "it has lost entries" })
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -179,7 +179,7 @@ func TestRecoverDamagedDirectories(t *testing.T) {
 		{name: "no log, given up", harms: []dirHarm{without(datadir.LogDir), withoutSegments}, lost: "a b c", files: 3},
 		{name: "no write at all", harms: []dirHarm{withoutSegments}, lost: "b c", refusal: "first writes: name the directories of other nodes"},
 		{name: "an old copy", harms: []dirHarm{asOldCopy, inWrite(5)}, refusal: "--lost a"},
-		{name: "a node knows that it has lost entries", harms: []dirHarm{asLost, intact}, refusal: "--lost a"},
+		{name: "a node knows that it has lost entries", harms: []dirHarm{markUnusable, intact}, refusal: "--lost a"},
 		{name: "a node is not named", harms: []dirHarm{inState}, lost: "b", refusal: "c may have later writes"},
 		{name: "a majority starts", harms: []dirHarm{inWrite(5), inWrite(2), intact}, refusal: "b, c are a majority"},
 	} {
@@ -206,9 +206,9 @@ func TestRecoverAsksForNoFormerMember(t *testing.T) {
 	for _, dir := range dirs {
 		inWrite(9)(t, dir)
 	}
-	past, err := datadir.OpenPast(dirs[0])
+	past, err := datadir.OpenRunTracker(dirs[0])
 	if err == nil {
-		err = past.Change(func(f *datadir.Facts) { f.Peers[4] = f.Peers[3] })
+		err = past.Update(func(f *datadir.RunRecords) { f.Peers[4] = f.Peers[3] })
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -80,11 +80,11 @@ func checkRecoverVerdict(t *testing.T, dirs []string, last int64) (verdict strin
 	return "gave up"
 }
 
-func withFacts(change func(*datadir.Facts)) dirHarm {
+func withFacts(change func(*datadir.RunRecords)) dirHarm {
 	return func(t *testing.T, dir string) {
-		past, err := datadir.OpenPast(dir)
+		past, err := datadir.OpenRunTracker(dir)
 		if err == nil {
-			err = past.Change(change)
+			err = past.Update(change)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -99,7 +99,7 @@ func TestRecoverWithoutProof(t *testing.T) {
 	swapped := func(t *testing.T, dir string) {
 		mishap.Swap(t, filepath.Join(dir, "past.json"), filepath.Join(dir, "spare.json"))
 	}
-	ofPeer := withFacts(func(f *datadir.Facts) {
+	ofPeer := withFacts(func(f *datadir.RunRecords) {
 		f.Segment = 1
 		f.Peers[1] = datadir.PeerRun{Run: 1}
 	})
@@ -115,8 +115,8 @@ func TestRecoverWithoutProof(t *testing.T) {
 		"the past of a peer":    {harms: []dirHarm{withoutNewestSegment, ofPeer}, refused: true},
 		"no past and no spare":  {harms: []dirHarm{withoutNewestSegment, without("past.json"), without("spare.json")}},
 		"a foreign checkpoint":  {harms: []dirHarm{foreign, inWrite(2)}, refused: true},
-		"a superseded timeline": {harms: []dirHarm{withFacts(func(f *datadir.Facts) { f.Superseded = "it was restored" })}},
-		"a quarantined node":    {harms: []dirHarm{withFacts(func(f *datadir.Facts) { f.Quarantined = true })}, doubtful: true},
+		"a superseded timeline": {harms: []dirHarm{withFacts(func(f *datadir.RunRecords) { f.Superseded = "it was restored" })}},
+		"a quarantined node":    {harms: []dirHarm{withFacts(func(f *datadir.RunRecords) { f.Quarantined = true })}, doubtful: true},
 	} {
 		dirs := copyOf(t, image)[:1]
 		for _, harm := range c.harms {

@@ -52,7 +52,7 @@ func TestWebAddresses(t *testing.T) {
 	reported := func(by string, want ...string) {
 		t.Helper()
 		poll.Retry(t, "the web addresses at "+by, func() error {
-			r, err := c.nodes[by].server.Local().Status(t.Context(), &doozerpb.StatusRequest{})
+			r, err := c.nodes[by].server.InProcessAPI().Status(t.Context(), &doozerpb.StatusRequest{})
 			var got []string
 			for _, m := range r.GetMembers() {
 				got = append(got, m.Web)

@@ -174,7 +174,7 @@ func TestDamagedNodeReturns(t *testing.T) {
 					c.start("c")
 					c.wantWhole()
 
-					aside := datadir.SetAside(filepath.Join(c.dir, "c"))
+					aside := datadir.DamagedDirs(filepath.Join(c.dir, "c"))
 					id := c.nodes["c"].id.ID
 					rejoined := id == 4 && len(aside) == 1
 					stayed := id == 3 && len(aside) == 0
@@ -216,8 +216,8 @@ func TestVanishedEndOfTheLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.start("c")
-		if err := c.exit("c"); !errors.Is(err, consensus.ErrLostEntries) {
-			t.Fatalf("the node failed with %v, want %v", err, consensus.ErrLostEntries)
+		if err := c.exit("c"); !errors.Is(err, consensus.ErrMissingEntries) {
+			t.Fatalf("the node failed with %v, want %v", err, consensus.ErrMissingEntries)
 		}
 		c.start("c")
 		c.wantWhole()
@@ -231,7 +231,7 @@ func TestDyingDisk(t *testing.T) {
 		c.startWithJewel()
 		dir := filepath.Join(c.dir, "c")
 		own := filepath.Join(dir, "notes.txt")
-		for i := range datadir.MaxSetAside {
+		for i := range datadir.MaxDamagedDirs {
 			c.stop("c")
 			c.damage("c", datadir.StateFile, harms["emptied"])
 			before := digests(t, dir)
@@ -246,7 +246,7 @@ func TestDyingDisk(t *testing.T) {
 			if got, want := c.nodes["c"].id.ID, uint64(4+i); got != want {
 				t.Fatalf("rejoin %d has id %d, want %d", i+1, got, want)
 			}
-			if kept := digests(t, datadir.SetAside(dir)[i]); !maps.Equal(kept, before) {
+			if kept := digests(t, datadir.DamagedDirs(dir)[i]); !maps.Equal(kept, before) {
 				t.Errorf("rejoin %d has set aside %x, want %x", i+1, kept, before)
 			}
 			if _, err := os.Stat(own); err != nil {
@@ -257,7 +257,7 @@ func TestDyingDisk(t *testing.T) {
 		c.stop("c")
 		c.damage("c", datadir.StateFile, harms["emptied"])
 		c.wantRefusal(c.config("c"), "the disk was damaged 2 times before")
-		if err := os.RemoveAll(datadir.SetAside(dir)[0]); err != nil {
+		if err := os.RemoveAll(datadir.DamagedDirs(dir)[0]); err != nil {
 			t.Fatal(err)
 		}
 		c.start("c")
@@ -297,7 +297,7 @@ func TestDamagedNodeStaysOut(t *testing.T) {
 		{"the log is a link", func(c *testCluster, cfg *Config) { c.moveLog(cfg.DataDir) }, "check that it is mounted"},
 		{"the log is not mounted", func(c *testCluster, cfg *Config) {
 			log := c.moveLog(cfg.DataDir)
-			old, err := datadir.Recall(cfg.DataDir)
+			old, err := datadir.Salvage(cfg.DataDir)
 			if err == nil {
 				err = errors.Join(old.Save(cfg.DataDir), os.Remove(log), os.Mkdir(log, 0o700))
 			}

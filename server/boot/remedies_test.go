@@ -277,17 +277,17 @@ func TestRemedyForFilesThatAreIntact(t *testing.T) {
 	image := crashedCluster(t)
 	for _, row := range []struct {
 		name    string
-		change  func(*datadir.Facts)
+		change  func(*datadir.RunRecords)
 		refusal string
 	}{
-		{"removed", func(f *datadir.Facts) { f.Removed = "it was removed" }, ""},
-		{"superseded", func(f *datadir.Facts) { f.Superseded = "it was restored" }, "doozerd recover --reopen"},
+		{"removed", func(f *datadir.RunRecords) { f.Removed = "it was removed" }, ""},
+		{"superseded", func(f *datadir.RunRecords) { f.Superseded = "it was restored" }, "doozerd recover --reopen"},
 	} {
 		dirs := copyOf(t, image)
 		for _, dir := range dirs[1:] {
-			past, err := datadir.OpenPast(dir)
+			past, err := datadir.OpenRunTracker(dir)
 			if err == nil {
-				err = past.Change(row.change)
+				err = past.Update(row.change)
 			}
 			if err != nil {
 				t.Fatal(err)

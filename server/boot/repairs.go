@@ -26,12 +26,12 @@ type repairRecord struct {
 	What string
 }
 
-// repairs holds the repairRecord of a node. The zero value is ready for use.
-type repairs struct{ record atomic.Pointer[repairRecord] }
+// repairTracker holds the repairRecord of a node. The zero value is ready for use.
+type repairTracker struct{ record atomic.Pointer[repairRecord] }
 
 // get returns the record. The first call reads it from dir. The file only informs, so a
 // missing or damaged one counts as empty.
-func (r *repairs) get(dir string) repairRecord {
+func (r *repairTracker) get(dir string) repairRecord {
 	if r.record.Load() == nil {
 		var saved repairRecord
 		data, err := os.ReadFile(filepath.Join(dir, repairsFile))

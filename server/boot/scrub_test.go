@@ -490,7 +490,7 @@ func TestRepairChecksItsResult(t *testing.T) {
 		n := c.nodes["a"]
 		c.harm("a", "peers.json", flipBit)
 		_ = n.scrub(t.Context())
-		poll.Until(t, "the file is written again", func() bool { return n.member.Files().Scrub() == nil })
+		poll.Until(t, "the file is written again", func() bool { return n.member.MetadataFiles().Scrub() == nil })
 		c.harm("a", "peers.json", flipBit)
 		poll.Until(t, "a repair is reported", func() bool { return n.repairsMetric() > 0 })
 		if !strings.Contains(c.logs.String(), "the repair failed") {

@@ -46,7 +46,7 @@ func TestExpiryWarning(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			s := &security{keys: k}
+			s := &authenticator{keys: k}
 			if w := s.expiryWarning(); strings.Contains(w, "its certificate expires on") != row.warns || row.warns != (w != "") {
 				t.Errorf("warning %q", w)
 			}
@@ -221,10 +221,10 @@ func TestOpenNeedsInsecure(t *testing.T) {
 	}
 }
 
-// At the etcd port, only a loopbackConn may send a token without TLS.
+// At the etcd port, only a loopbackAuthInfo may send a token without TLS.
 func TestOnlyLoopbackNeedsNoTLS(t *testing.T) {
 	for ip, want := range map[string]bool{"127.0.0.1": true, "::1": true, "192.0.2.1": false} {
-		_, got := identifyConn(&net.TCPAddr{IP: net.ParseIP(ip), Port: 1}, nil).(loopbackConn)
+		_, got := identifyConn(&net.TCPAddr{IP: net.ParseIP(ip), Port: 1}, nil).(loopbackAuthInfo)
 		if got != want {
 			t.Errorf("%s counts as loopback: %t, want %t", ip, got, want)
 		}

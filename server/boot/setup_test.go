@@ -104,7 +104,7 @@ func TestMemberFailsAfterFounding(t *testing.T) {
 		c.ready()
 		c.stop("b")
 		c.start("b")
-		if !c.nodes["b"].waiting.open.Load() {
+		if !c.nodes["b"].setupQueue.open.Load() {
 			t.Error("calls wait at a restarted node")
 		}
 		c.start("c")

@@ -4,7 +4,7 @@ import "fmt"
 
 // staleWarning returns a warning while the node can't confirm that it is up to date, or "".
 func (n *Node) staleWarning() string {
-	fresh := n.server.Local().Freshness()
+	fresh := n.server.InProcessAPI().Freshness()
 	if !fresh.IsStale() {
 		return ""
 	}
@@ -22,7 +22,7 @@ func (n *Node) staleWarning() string {
 // commitWarning returns a warning while the node leads but commits nothing, or "". Such a
 // leader still gets its confirmations, because they need only heartbeats.
 func (n *Node) commitWarning() string {
-	limit := n.server.Local().Freshness().StaleAfter()
+	limit := n.server.InProcessAPI().Freshness().StaleAfter()
 	if n.consensus.Status().Uncommitted < limit {
 		return ""
 	}
@@ -33,7 +33,7 @@ func (n *Node) commitWarning() string {
 // votersWarning returns a warning while the node is stuck in a change of voters, or "". A
 // follower leaves it to its leader, which may have finished the change.
 func (n *Node) votersWarning() string {
-	lacksLeader := n.consensus.Leader() == 0 && n.server.Local().Freshness().IsStale()
+	lacksLeader := n.consensus.Leader() == 0 && n.server.InProcessAPI().Freshness().IsStale()
 	if !lacksLeader && n.commitWarning() == "" {
 		return ""
 	}

@@ -11,20 +11,20 @@ import (
 	"github.com/doozer-store/doozer/server"
 )
 
-// waiterStore is the store for the HTTP requests that wait for locks. Thousands of them call Get
+// lockWaiterStore is the store for the HTTP requests that wait for locks. Thousands of them call Get
 // and Await every few seconds. These calls stay within the node, so they are cheap, and can't
 // delay the heartbeats on the connection of webSessions.
 //
 // Both methods return the same results as the client, and leave to it what they can't do.
-type waiterStore struct {
+type lockWaiterStore struct {
 	session.Store
-	local server.Local
+	api server.InProcessAPI
 }
 
 // Get leaves errors other than a missing file to the client, which retries.
-func (s waiterStore) Get(ctx context.Context, path string, opts ...client.ReadOption) (client.File, error) {
+func (s lockWaiterStore) Get(ctx context.Context, path string, opts ...client.ReadOption) (client.File, error) {
 	cfg := client.ReadConfigOf(opts...)
-	res, e := s.local.GetAsNode(ctx, &doozerpb.GetRequest{Path: path, Rev: cfg.Rev, Local: cfg.Local})
+	res, e := s.api.GetAsNode(ctx, &doozerpb.GetRequest{Path: path, Rev: cfg.Rev, Local: cfg.Local})
 	switch {
 	case e != nil && e.Code == doozerpb.Code_NOENT:
 		return client.File{}, &client.OpError{Op: "get", Path: path, Err: client.ErrNotExist}
@@ -45,7 +45,7 @@ func (s waiterStore) Get(ctx context.Context, path string, opts ...client.ReadOp
 
 // Await leaves conditions other than client.Unchanged to the client. It does not retry, and its
 // own errors wrap only ErrRevMismatch, ErrOverloaded or ErrNoQuorum.
-func (s waiterStore) Await(ctx context.Context, a client.Await) (client.Awaited, error) {
+func (s lockWaiterStore) Await(ctx context.Context, a client.Await) (client.Awaited, error) {
 	req := &doozerpb.AwaitRequest{
 		Glob:   a.Glob,
 		Known:  a.Known,
@@ -59,7 +59,7 @@ func (s waiterStore) Await(ctx context.Context, a client.Await) (client.Awaited,
 		unchanged := &doozerpb.If{Kind: doozerpb.If_UNCHANGED, Rev: c.Rev}
 		req.Conditions = append(req.Conditions, &doozerpb.Condition{Path: c.Path, If: unchanged})
 	}
-	res, e := s.local.AwaitAsNode(ctx, req)
+	res, e := s.api.AwaitAsNode(ctx, req)
 	if e == nil {
 		return awaitedOf(res), nil
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 )
 
-// TestWaiterStore compares waiterStore with its twin, the client.
+// TestWaiterStore compares lockWaiterStore with its twin, the client.
 func TestWaiterStore(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.start("a", "b", "c")
@@ -17,7 +17,7 @@ func TestWaiterStore(t *testing.T) {
 		ctx := t.Context()
 		n := c.nodes["a"]
 		db := c.open("doozer:?stay=named&ca=" + n.Addr())
-		st := waiterStore{db, n.server.Local()}
+		st := lockWaiterStore{db, n.server.InProcessAPI()}
 		var rev int64
 		for _, path := range []string{"/q/1", "/q/2", "/q/2", "/q/3"} {
 			var err error

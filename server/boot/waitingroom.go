@@ -11,27 +11,27 @@ import (
 	"github.com/doozer-store/doozer/server"
 )
 
-// Limits of a waitingRoom. Beyond them, calls fail with OVERLOADED, and clients
+// Limits of a setupQueue. Beyond them, calls fail with OVERLOADED, and clients
 // repeat them.
 const (
-	maxWaitingCalls = 100_000
-	maxWaitingBytes = 64 << 20
+	maxQueuedCalls = 100_000
+	maxQueuedBytes = 64 << 20
 )
 
-// waitingTick is the interval at which a waitingRoom checks the state and the
+// setupPollInterval is the interval at which a setupQueue checks the state and the
 // deadlines of its calls.
-const waitingTick = 10 * time.Millisecond
+const setupPollInterval = 10 * time.Millisecond
 
-// waitingRoom stands between the server and consensus. Until this node has applied
+// setupQueue stands between the server and consensus. Until this node has applied
 // the setup of a new cluster, it keeps the writes and majority reads of clients
 // waiting, as consensus does without a leader. Then it passes them on, in order.
-type waitingRoom struct {
+type setupQueue struct {
 	nodeConsensus
 	isSetUp func() bool
 	open    atomic.Bool // calls pass directly; set with mu held, and never cleared
 
 	mu      sync.Mutex
-	calls   []waitingCall
+	calls   []queuedCall
 	bytes   int // of the commands in calls
 	stopped bool
 }
@@ -43,58 +43,58 @@ type nodeConsensus interface {
 	QueueLengths() (writer, applier, reader int)
 }
 
-// waitingCall is a call in a waitingRoom. Exactly one of its functions is called.
-type waitingCall struct {
+// queuedCall is a call in a setupQueue. Exactly one of its functions is called.
+type queuedCall struct {
 	deadline time.Time
 	bytes    int
 	pass     func()
 	fail     func(error)
 }
 
-func newWaitingRoom(c nodeConsensus, isSetUp func() bool) *waitingRoom {
-	w := &waitingRoom{nodeConsensus: c, isSetUp: isSetUp}
+func newSetupQueue(c nodeConsensus, isSetUp func() bool) *setupQueue {
+	w := &setupQueue{nodeConsensus: c, isSetUp: isSetUp}
 	w.open.Store(isSetUp())
 	return w
 }
 
 // Propose implements server.Consensus.
-func (w *waitingRoom) Propose(ps ...*consensus.Proposal) {
-	if w.open.Load() {
-		w.nodeConsensus.Propose(ps...)
+func (q *setupQueue) Propose(ps ...*consensus.Proposal) {
+	if q.open.Load() {
+		q.nodeConsensus.Propose(ps...)
 		return
 	}
 	for _, p := range ps {
-		w.add(waitingCall{
+		q.add(queuedCall{
 			deadline: p.Deadline, bytes: len(p.Data),
-			pass: func() { w.nodeConsensus.Propose(p) }, fail: func(err error) { p.Done(nil, err) },
+			pass: func() { q.nodeConsensus.Propose(p) }, fail: func(err error) { p.Done(nil, err) },
 		})
 	}
 }
 
 // ReadIndex implements server.Consensus.
-func (w *waitingRoom) ReadIndex(deadline time.Time, done func(error)) {
-	if w.open.Load() {
-		w.nodeConsensus.ReadIndex(deadline, done)
+func (q *setupQueue) ReadIndex(deadline time.Time, done func(error)) {
+	if q.open.Load() {
+		q.nodeConsensus.ReadIndex(deadline, done)
 		return
 	}
-	w.add(waitingCall{deadline: deadline, pass: func() { w.nodeConsensus.ReadIndex(deadline, done) }, fail: done})
+	q.add(queuedCall{deadline: deadline, pass: func() { q.nodeConsensus.ReadIndex(deadline, done) }, fail: done})
 }
 
-func (w *waitingRoom) add(c waitingCall) {
-	w.mu.Lock()
-	open := w.open.Load()
+func (q *setupQueue) add(c queuedCall) {
+	q.mu.Lock()
+	open := q.open.Load()
 	var err error
 	switch {
 	case open:
-	case w.stopped:
+	case q.stopped:
 		err = consensus.ErrStopped
-	case len(w.calls) >= maxWaitingCalls || w.bytes+c.bytes > maxWaitingBytes:
+	case len(q.calls) >= maxQueuedCalls || q.bytes+c.bytes > maxQueuedBytes:
 		err = consensus.ErrOverloaded
 	default:
-		w.calls = append(w.calls, c)
-		w.bytes += c.bytes
+		q.calls = append(q.calls, c)
+		q.bytes += c.bytes
 	}
-	w.mu.Unlock()
+	q.mu.Unlock()
 	if open {
 		c.pass()
 	} else if err != nil {
@@ -104,50 +104,50 @@ func (w *waitingRoom) add(c waitingCall) {
 
 // run fails calls at their deadlines until the cluster is set up, and then opens the
 // room. If ctx is done first, all calls fail, including later ones.
-func (w *waitingRoom) run(ctx context.Context) {
-	tick := time.NewTicker(waitingTick)
+func (q *setupQueue) run(ctx context.Context) {
+	tick := time.NewTicker(setupPollInterval)
 	defer tick.Stop()
-	for !w.isSetUp() {
+	for !q.isSetUp() {
 		select {
 		case now := <-tick.C:
-			w.expire(now)
+			q.expire(now)
 		case <-ctx.Done():
-			w.stop()
+			q.stop()
 			return
 		}
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock() // so that no new call overtakes these
-	for _, c := range w.calls {
+	q.mu.Lock()
+	defer q.mu.Unlock() // so that no new call overtakes these
+	for _, c := range q.calls {
 		c.pass()
 	}
-	w.calls = nil
-	w.open.Store(true)
+	q.calls = nil
+	q.open.Store(true)
 }
 
 // expire fails the calls whose deadline has passed.
-func (w *waitingRoom) expire(now time.Time) {
-	var expired []waitingCall
-	w.mu.Lock()
-	w.calls = slices.DeleteFunc(w.calls, func(c waitingCall) bool {
+func (q *setupQueue) expire(now time.Time) {
+	var expired []queuedCall
+	q.mu.Lock()
+	q.calls = slices.DeleteFunc(q.calls, func(c queuedCall) bool {
 		if c.deadline.After(now) {
 			return false
 		}
 		expired = append(expired, c)
-		w.bytes -= c.bytes
+		q.bytes -= c.bytes
 		return true
 	})
-	w.mu.Unlock()
+	q.mu.Unlock()
 	for _, c := range expired {
 		c.fail(consensus.ErrDeadline)
 	}
 }
 
-func (w *waitingRoom) stop() {
-	w.mu.Lock()
-	calls := w.calls
-	w.calls, w.stopped = nil, true
-	w.mu.Unlock()
+func (q *setupQueue) stop() {
+	q.mu.Lock()
+	calls := q.calls
+	q.calls, q.stopped = nil, true
+	q.mu.Unlock()
 	for _, c := range calls {
 		c.fail(consensus.ErrStopped)
 	}

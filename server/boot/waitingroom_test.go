@@ -32,7 +32,7 @@ func TestWaitingRoom(t *testing.T) {
 				mu    sync.Mutex
 				got   []string
 			)
-			w := newWaitingRoom(instantConsensus{}, setUp.Load)
+			w := newSetupQueue(instantConsensus{}, setUp.Load)
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
 			go w.run(ctx)
@@ -56,7 +56,7 @@ func TestWaitingRoom(t *testing.T) {
 				got = nil
 			}
 
-			write("large", maxWaitingBytes, time.Second)
+			write("large", maxQueuedBytes, time.Second)
 			write("too much", 1, time.Hour)
 			expect(result("too much", consensus.ErrOverloaded), result("large", consensus.ErrDeadline))
 			write("first", 1, time.Hour)

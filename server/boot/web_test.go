@@ -24,7 +24,7 @@ func TestWebCallers(t *testing.T) {
 		remote   string
 		served   bool
 	}{{false, "127.0.0.1:5", true}, {false, "[::1]:5", true}, {false, "10.0.0.7:5", false}, {true, "10.0.0.7:5", true}} {
-		s := &security{insecure: c.insecure}
+		s := &authenticator{insecure: c.insecure}
 		r := httptest.NewRequest("GET", "/v1/status", nil)
 		r.RemoteAddr = c.remote
 		if _, err := s.webCaller(r); (err == nil) != c.served {

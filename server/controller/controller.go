@@ -55,8 +55,8 @@ type Cluster struct {
 	// Nodes and Size are those of a members.View, without the observations of a members.Tracker.
 	Nodes []members.Node
 	Size  int
-	// Record writes the roles of Members to the store. It has no Ops if the store shows them.
-	Record *store.Command
+	// RoleCommand writes the roles of Members to the store. It has no Ops if the store shows them.
+	RoleCommand *store.Command
 }
 
 // Config connects a Controller to its node. All fields are required.
@@ -71,19 +71,19 @@ type Config struct {
 	Wake func()
 }
 
-// Controller changes the members of a cluster. One goroutine owns it.
-type Controller struct {
+// Reconciler changes the members of a cluster. One goroutine owns it.
+type Reconciler struct {
 	cfg     Config
 	started time.Time
 	tracker members.Tracker
-	leadership
+	termState
 }
 
-// leadership is the work of a Controller in one term.
-type leadership struct {
+// termState is the work of a Controller in one term.
+type termState struct {
 	term uint64
-	// write is the controller's only pending write, or nil.
-	write *write
+	// pending is the controller's only pending write, or nil.
+	pending *pendingWrite
 	// probed is the time of the last applied probe. It is zero once a step has used that probe.
 	probed time.Time
 	// change is the last change that this leader has proposed, and changeIndex its place in the log.
@@ -93,8 +93,8 @@ type leadership struct {
 	transferring bool
 }
 
-// write is a command that the controller has proposed.
-type write struct {
+// pendingWrite is a command that the controller has proposed.
+type pendingWrite struct {
 	probeID uint64     // that of members.Step, or 0 if the command records the roles
 	done    chan error // has a buffer of one
 }
@@ -113,130 +113,130 @@ type Report struct {
 
 // New returns a Controller. Its owner must call Step after each Report.Wait, after each call of
 // cfg.Wake, and when the leader, the members or the result of cfg.Read may have changed.
-func New(cfg Config) *Controller { return &Controller{cfg: cfg, started: cfg.Now()} }
+func New(cfg Config) *Reconciler { return &Reconciler{cfg: cfg, started: cfg.Now()} }
 
 // Step takes the next step, if there is one.
-func (c *Controller) Step() Report {
-	probeID, writeErr := c.finishWrite()
-	if c.cfg.Now().Sub(c.probed) < busyInterval {
-		c.cfg.Consensus.RefreshStatus()
+func (rc *Reconciler) Step() Report {
+	probeID, writeErr := rc.finishWrite()
+	if rc.cfg.Now().Sub(rc.probed) < busyInterval {
+		rc.cfg.Consensus.RefreshStatus()
 	}
-	status := c.cfg.Consensus.Status()
+	status := rc.cfg.Consensus.Status()
 	if status.Leader != status.ID {
 		return Report{}
 	}
-	if status.Term != c.term {
-		c.leadership = leadership{term: status.Term}
+	if status.Term != rc.term {
+		rc.termState = termState{term: status.Term}
 	}
-	cluster := c.cfg.Read()
-	c.tracker.Probed(probeID, cluster.Index)
-	r := Report{View: c.observe(status, cluster)}
-	r.Step = c.decide(r.View, status.Applied)
+	cluster := rc.cfg.Read()
+	rc.tracker.RecordProbe(probeID, cluster.Index)
+	r := Report{View: rc.observe(status, cluster)}
+	r.Step = rc.decide(r.View, status.Applied)
 	switch {
 	case writeErr != nil: // it must not be repeated at once
 		r.Step = members.Step{Reason: r.Step.Reason}
 		r.Err = writeErr
-	case !r.View.Shown && !cluster.Members.Joint():
-		c.beginWrite(cluster.Record, 0, recordTimeout)
+	case !r.View.MembersPublished && !cluster.Members.Joint():
+		rc.beginWrite(cluster.RoleCommand, 0, recordTimeout)
 	case r.Step.ProbeID != 0:
-		c.beginWrite(&store.Command{Kind: store.Nop}, r.Step.ProbeID, probeTimeout)
+		rc.beginWrite(&store.Command{Kind: store.Nop}, r.Step.ProbeID, probeTimeout)
 	case !r.Step.Idle():
-		r.Err = c.take(r.Step)
+		r.Err = rc.beginStep(r.Step)
 	}
-	r.Wait = c.interval(r.Step)
+	r.Wait = rc.interval(r.Step)
 	return r
 }
 
 // elapsed returns the time for the tracker.
-func (c *Controller) elapsed() time.Duration { return c.cfg.Now().Sub(c.started) }
+func (rc *Reconciler) elapsed() time.Duration { return rc.cfg.Now().Sub(rc.started) }
 
 // observe passes status to the tracker, and returns the input of members.Next.
-func (c *Controller) observe(status consensus.Status, cluster Cluster) members.View {
-	now := c.elapsed()
-	c.tracker.Look(now, status, c.cfg.Timing)
+func (rc *Reconciler) observe(status consensus.Status, cluster Cluster) members.View {
+	now := rc.elapsed()
+	rc.tracker.Observe(now, status, rc.cfg.Timing)
 	for i := range cluster.Nodes {
-		c.tracker.Fill(now, &cluster.Nodes[i])
+		rc.tracker.Fill(now, &cluster.Nodes[i])
 	}
 	return members.View{
 		Members: cluster.Members, Self: status.ID, Nodes: cluster.Nodes, Size: cluster.Size,
-		Shown: len(cluster.Record.Ops) == 0, SinceSwap: c.tracker.SinceSwap(now), Timing: c.cfg.Timing,
+		MembersPublished: len(cluster.RoleCommand.Ops) == 0, SinceSwap: rc.tracker.SinceSwap(now), Timing: rc.cfg.Timing,
 	}
 }
 
 // decide returns the step that the leader may take now. applied is the index of its state.
-func (c *Controller) decide(v members.View, applied uint64) members.Step {
+func (rc *Reconciler) decide(v members.View, applied uint64) members.Step {
 	// The members change before the index does. Only the index shows a change that was skipped.
-	if max(v.Members.Index, applied) < c.changeIndex {
-		return members.Step{Reason: c.change.Reason}
+	if max(v.Members.Index, applied) < rc.changeIndex {
+		return members.Step{Reason: rc.change.Reason}
 	}
 	s := members.Next(v)
-	c.transferring = c.transferring && s.Transfer
-	if c.transferring {
+	rc.transferring = rc.transferring && s.Transfer
+	if rc.transferring {
 		return s // a probe would be one more entry for the successor to store
 	}
-	return c.tracker.Confirm(v, s)
+	return rc.tracker.Confirm(v, s)
 }
 
-// take begins a transfer or a change.
-func (c *Controller) take(s members.Step) error {
-	c.probed = time.Time{} // a step that fails must not be repeated at once
+// beginStep begins a transfer or a change.
+func (rc *Reconciler) beginStep(s members.Step) error {
+	rc.probed = time.Time{} // a step that fails must not be repeated at once
 	if s.Transfer {
-		c.transferring = c.cfg.Consensus.Transfer() != 0
-		if !c.transferring {
+		rc.transferring = rc.cfg.Consensus.Transfer() != 0
+		if !rc.transferring {
 			return consensus.ErrNoLeader
 		}
 		return nil
 	}
-	index, err := c.cfg.Consensus.Change(s.Change)
+	index, err := rc.cfg.Consensus.Change(s.Change)
 	if err != nil {
 		return err
 	}
-	c.change = s
-	c.changeIndex = index
+	rc.change = s
+	rc.changeIndex = index
 	if s.Swap {
-		c.tracker.Swapped(c.elapsed())
+		rc.tracker.RecordSwap(rc.elapsed())
 	}
 	return nil
 }
 
 // interval returns the time until the step after s.
-func (c *Controller) interval(s members.Step) time.Duration {
+func (rc *Reconciler) interval(s members.Step) time.Duration {
 	switch {
 	case s.Reason == "":
 		return idleInterval
-	case c.transferring:
+	case rc.transferring:
 		return transferInterval
 	}
-	return min(max(c.cfg.Now().Sub(c.probed), probedInterval), busyInterval)
+	return min(max(rc.cfg.Now().Sub(rc.probed), probedInterval), busyInterval)
 }
 
 // beginWrite proposes cmd, unless another write is pending.
-func (c *Controller) beginWrite(cmd *store.Command, probeID uint64, timeout time.Duration) {
-	if c.write != nil {
+func (rc *Reconciler) beginWrite(cmd *store.Command, probeID uint64, timeout time.Duration) {
+	if rc.pending != nil {
 		return
 	}
-	w := &write{probeID: probeID, done: make(chan error, 1)}
-	c.write = w
-	c.cfg.Consensus.Propose(&consensus.Proposal{
-		Data: cmd.Append(nil), Deadline: c.cfg.Now().Add(timeout),
+	w := &pendingWrite{probeID: probeID, done: make(chan error, 1)}
+	rc.pending = w
+	rc.cfg.Consensus.Propose(&consensus.Proposal{
+		Data: cmd.Append(nil), Deadline: rc.cfg.Now().Add(timeout),
 		Done: func(result any, err error) {
 			if r, ok := result.(*store.Result); ok && r.Err != nil {
 				err = r.Err
 			}
 			w.done <- err
-			c.cfg.Wake()
+			rc.cfg.Wake()
 		},
 	})
 }
 
 // finishWrite ends the pending write if it has an outcome. It returns the id of a probe that was
 // applied, or 0. A missed deadline is no error, since commits may just be slow.
-func (c *Controller) finishWrite() (probeID uint64, err error) {
-	w := c.write
+func (rc *Reconciler) finishWrite() (probeID uint64, err error) {
+	w := rc.pending
 	if w == nil || len(w.done) == 0 {
 		return 0, nil
 	}
-	c.write = nil
+	rc.pending = nil
 	err = <-w.done
 	if errors.Is(err, consensus.ErrDeadline) || errors.Is(err, consensus.ErrUnknown) {
 		return 0, nil
@@ -244,6 +244,6 @@ func (c *Controller) finishWrite() (probeID uint64, err error) {
 	if err != nil || w.probeID == 0 {
 		return 0, err
 	}
-	c.probed = c.cfg.Now()
+	rc.probed = rc.cfg.Now()
 	return w.probeID, nil
 }

@@ -13,7 +13,7 @@ import (
 // leader is node a, which leads the voters a, b and c, and the standby d. Nothing happens to it
 // unless the test says so. test/sim and test/matrix run the controller on real nodes.
 type leader struct {
-	*Controller
+	*Reconciler
 	t   *testing.T
 	now time.Time
 
@@ -33,22 +33,22 @@ type leader struct {
 // newLeader returns a leader whose standby is ready, and at which the named voter should rest.
 func newLeader(t *testing.T, resting string) *leader {
 	l := &leader{t: t, now: time.Unix(1, 0), term: 2, index: 10, members: consensus.Members{Voters: []uint64{1, 2, 3}, Learners: []uint64{4}}}
-	l.Controller = New(Config{
+	l.Reconciler = New(Config{
 		Consensus: l, Timing: members.NewTiming(time.Minute), Read: l.read, Now: func() time.Time { return l.now }, Wake: func() {},
 	})
 	l.Step()
 	l.now = l.now.Add(time.Hour)
-	l.wishes = map[string]members.Wish{resting: members.Rest}
+	l.wishes = map[string]members.Wish{resting: members.WishStandby}
 	return l
 }
 
 func (l *leader) read() Cluster {
-	c := Cluster{Index: l.index, Members: l.members, Size: 3, Record: &store.Command{Kind: store.System}}
+	c := Cluster{Index: l.index, Members: l.members, Size: 3, RoleCommand: &store.Command{Kind: store.System}}
 	for i, name := range []string{"a", "b", "c", "d"} {
 		c.Nodes = append(c.Nodes, members.Node{ID: uint64(i + 1), Name: name, Wish: l.wishes[name]})
 	}
 	if l.unrecorded {
-		c.Record.Ops = []store.Op{{Path: "/ctl/cal/0"}}
+		c.RoleCommand.Ops = []store.Op{{Path: "/ctl/cal/0"}}
 	}
 	return c
 }

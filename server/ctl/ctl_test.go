@@ -42,8 +42,8 @@ func TestLevelRises(t *testing.T) {
 			if r, _ := st.Apply(1, 1, cmd.Append(nil)); r.Err != nil {
 				t.Fatal(r.Err)
 			}
-			w := Wishes{files: Nodes(st), writes: map[string]string{}}
-			err := w.Raise(st, row.wish)
+			w := WishBuilder{nodes: Nodes(st), writes: map[string]string{}}
+			err := w.RaiseLevel(st, row.wish)
 			if row.want == "" != (err == nil) || !strings.Contains(fmt.Sprint(err), row.want) {
 				t.Errorf("rejected with %v, want %q", err, row.want)
 			}

@@ -27,7 +27,7 @@ func RaiseToServed(st *store.Store) *store.Command {
 	limits := was
 	for _, u := range st.Usage() {
 		added := st.Uncounted(u.Dir)
-		if needed := min(u.Limit+added, withRoom(u.Used+added)); needed > u.Limit {
+		if needed := min(u.Limit+added, withHeadroom(u.Used+added)); needed > u.Limit {
 			limits = withLimit(limits, u.Dir, needed)
 		}
 	}

@@ -45,9 +45,9 @@ func LastID(st *store.Store, files []*Node, m consensus.Members) uint64 {
 	return last
 }
 
-// Replaces returns the id of the older node that has the same name as f, or 0. It
+// PredecessorOf returns the id of the older node that has the same name as f, or 0. It
 // prefers a voter.
-func Replaces(f *Node, files []*Node, m consensus.Members) (id uint64) {
+func PredecessorOf(f *Node, files []*Node, m consensus.Members) (id uint64) {
 	for _, old := range files {
 		if old.ID < f.ID && old.Name == f.Name && f.Name != "" && !slices.Contains(m.Voters, id) {
 			id = old.ID
@@ -66,7 +66,7 @@ func (f *Node) IsRemoved(m consensus.Members) bool {
 // removalMessage returns why f was removed, and by whom. files has the files of all
 // nodes before the removal.
 func (f *Node) removalMessage(files []*Node, m consensus.Members) string {
-	if f.Wish == string(members.Leave) && f.requester != "" {
+	if f.Wish == string(members.WishLeave) && f.requester != "" {
 		return fmt.Sprintf("%s was removed by %s", f.Name, f.requester)
 	}
 	for _, by := range files {
@@ -187,9 +187,9 @@ func RoleChanges(st *store.Store, m consensus.Members) *store.Command {
 	return cmd
 }
 
-// OwnRemoval returns why a node is not among the members any more, or "" if the
+// ExplainRemoval returns why a node is not among the members any more, or "" if the
 // state does not show the reason.
-func OwnRemoval(st *store.Store, id uint64, m consensus.Members) string {
+func ExplainRemoval(st *store.Store, id uint64, m consensus.Members) string {
 	files := Nodes(st)
 	for _, f := range files {
 		if f.ID == id {
@@ -199,9 +199,9 @@ func OwnRemoval(st *store.Store, id uint64, m consensus.Members) string {
 	return strings.TrimSpace(RemovalReason(st, id)) // the leader has deleted the files already
 }
 
-// Admission returns the command that writes the files of a new node under an unused
+// JoinCommand returns the command that writes the files of a new node under an unused
 // id. speaks is the newest level that the node supports.
-func (f *Node) Admission(st *store.Store, m consensus.Members, speaks int) *store.Command {
+func (f *Node) JoinCommand(st *store.Store, m consensus.Members, speaks int) *store.Command {
 	id := strconv.FormatUint(LastID(st, Nodes(st), m)+1, 10)
 	cmd := &store.Command{Kind: store.System, Message: f.Name + " joins", Conds: []store.Condition{unchanged(st, LastIDFile), unchanged(st, levelFile)}}
 	cmd.Ops = append(cmd.Ops, store.Op{Path: LastIDFile, Value: []byte(id)})
@@ -213,10 +213,10 @@ func (f *Node) Admission(st *store.Store, m consensus.Members, speaks int) *stor
 	return cmd
 }
 
-// Registration returns the command that updates a node's own files. want has their
+// RegisterCommand returns the command that updates a node's own files. want has their
 // values by path. The command has no Ops if all files are up to date. It fails if
 // the node's role changes first, so it can't bring back the files of a removed node.
-func Registration(st *store.Store, m consensus.Members, id uint64, want map[string]string) *store.Command {
+func RegisterCommand(st *store.Store, m consensus.Members, id uint64, want map[string]string) *store.Command {
 	role := unchanged(st, Path(id, "role"))
 	cmd := &store.Command{Kind: store.System, Conds: []store.Condition{role}}
 	for _, path := range slices.Sorted(maps.Keys(want)) {

@@ -41,7 +41,7 @@ func admitted(t *testing.T) (*store.Store, func(*store.Command) *store.Error) {
 		return r.Err
 	}
 	for _, name := range []string{"a", "b", "c"} {
-		if err := apply((&Node{Name: name, PeerAddr: name + ":1"}).Admission(st, consensus.Members{}, 1)); err != nil {
+		if err := apply((&Node{Name: name, PeerAddr: name + ":1"}).JoinCommand(st, consensus.Members{}, 1)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -97,7 +97,7 @@ func TestRegistrationDuringRemoval(t *testing.T) {
 			}
 		}
 		must(RoleChanges(st, before))
-		update := Registration(st, before, 3, map[string]string{Path(3, "name"): "c", Path(3, "addr"): "c:2"})
+		update := RegisterCommand(st, before, 3, map[string]string{Path(3, "name"): "c", Path(3, "addr"): "c:2"})
 		removal := RoleChanges(st, after)
 		if removalFirst {
 			must(removal)

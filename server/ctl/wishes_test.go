@@ -15,14 +15,14 @@ func TestRemoveAll(t *testing.T) {
 		{"b c", "", "b is already being removed"},
 		{"", "b c", "a is the last node that answers"},
 	} {
-		w := Wishes{voters: []uint64{1, 2, 3}, writes: map[string]string{}}
+		w := WishBuilder{voters: []uint64{1, 2, 3}, writes: map[string]string{}}
 		w.reachable = func(id uint64) bool { return !strings.Contains(c.silent, string(rune('a'+id-1))) }
 		for i, name := range []string{"a", "b", "c"} {
 			f := &Node{ID: uint64(i + 1), Name: name, Role: Voter}
 			if strings.Contains(c.leaving, name) {
 				f.Wish = "leave"
 			}
-			w.files = append(w.files, f)
+			w.nodes = append(w.nodes, f)
 		}
 		if err := w.Remove("a"); (c.want == "") != (err == nil) || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%+v: %v", c, err)
@@ -58,7 +58,7 @@ func TestWishesForNamesakes(t *testing.T) {
 		{"swap 6 b", 3, 0, "2:voter 6:standby"},
 		{"keep d", 3, 6, "6:"},
 	} {
-		w := Wishes{voters: []uint64{1, 3, 5, 6}, writes: map[string]string{}}
+		w := WishBuilder{voters: []uint64{1, 3, 5, 6}, writes: map[string]string{}}
 		w.reachable = func(id uint64) bool { return id != c.silent }
 		for i, name := range []string{"a", "b", "c", "c", "1", "d"} {
 			f := &Node{ID: uint64(i + 1), Name: name, Role: Standby}
@@ -71,7 +71,7 @@ func TestWishesForNamesakes(t *testing.T) {
 			if f.Name == "d" {
 				f.namesake = "7"
 			}
-			w.files = append(w.files, f)
+			w.nodes = append(w.nodes, f)
 		}
 		words := strings.Fields(c.request)
 		var err error
@@ -81,10 +81,10 @@ func TestWishesForNamesakes(t *testing.T) {
 		case "swap":
 			err = w.Swap(words[1], words[2])
 		default:
-			err = w.Keep(words[1])
+			err = w.Cancel(words[1])
 		}
 		var wrote []string
-		for _, f := range w.files {
+		for _, f := range w.nodes {
 			if wish, ok := w.writes[Path(f.ID, "wish")]; ok {
 				wrote = append(wrote, fmt.Sprint(f.ID, ":", wish))
 			}
@@ -120,11 +120,11 @@ func TestSwapWishes(t *testing.T) {
 		}
 		refused := ""
 		for s := range strings.FieldsSeq(c.swaps) {
-			w := Wishes{files: files, voters: []uint64{1, 2, 3}, writes: map[string]string{}}
+			w := WishBuilder{nodes: files, voters: []uint64{1, 2, 3}, writes: map[string]string{}}
 			out, in, _ := strings.Cut(s, "-")
 			var err error
 			if out == "keep" {
-				err = w.Keep(in)
+				err = w.Cancel(in)
 			} else {
 				err = w.Swap(out, in)
 			}

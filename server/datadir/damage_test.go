@@ -70,7 +70,7 @@ func TestLockStoppedWithoutIdentity(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := (&Spare{Identity: id}).Save(dir); err != nil {
+	if err := (&RejoinInfo{Identity: id}).Save(dir); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{LockFile, IdentityFile} {
@@ -103,7 +103,7 @@ func TestPastIsMissing(t *testing.T) {
 		t.Errorf("got %v, want ErrDamaged", err)
 	}
 	remove(t, dir, spareFile) // the oldest version writes neither file
-	_, factsErr := ReadFacts(dir)
+	_, factsErr := ReadRunRecords(dir)
 	if err := errors.Join(checkComplete(dir, id), factsErr); err != nil {
 		t.Errorf("without a spare file: %v", err)
 	}
@@ -114,13 +114,13 @@ func TestRepairWritesOnlyDamagedFiles(t *testing.T) {
 	dir, id := usedDir(t)
 	remove(t, dir, spareFile)
 	roster, rosterErr := OpenRoster(dir, id)
-	book, bookErr := OpenBook(dir)
-	past, pastErr := OpenPast(dir)
+	book, bookErr := OpenPeerIncarnations(dir)
+	past, pastErr := OpenRunTracker(dir)
 	before, statErr := os.Stat(filepath.Join(dir, IdentityFile))
 	if err := errors.Join(rosterErr, bookErr, pastErr, statErr); err != nil {
 		t.Fatal(err)
 	}
-	f := Files{Dir: dir, Identity: id, Roster: roster, Book: book, Past: past, WithSpare: func(do func(*Spare) error) error { return do(nil) }}
+	f := MetadataFiles{Dir: dir, Identity: id, Roster: roster, Incarnations: book, Runs: past, WithRejoinInfo: func(do func(*RejoinInfo) error) error { return do(nil) }}
 	if err := f.Scrub(); err != nil {
 		t.Errorf("intact files: %v", err)
 	}

@@ -22,7 +22,7 @@ import (
 // settings file.
 func CheckPath(flag, path string) error {
 	switch first := path[0]; {
-	case strings.TrimFunc(path, address.IsStray) != path:
+	case strings.TrimFunc(path, address.IsSpaceOrInvisible) != path:
 		return fmt.Errorf("%s %q begins or ends with a space or a control character: remove it", flag, path)
 	case strings.ContainsRune(`"'`, rune(first)) && path[len(path)-1] == first:
 		return fmt.Errorf("%s %s contains quotes, which an env file does not strip: remove them", flag, path)
@@ -97,7 +97,7 @@ func encodeJSON(v any) ([]byte, error) {
 func LockStopped(dir string) (*Identity, *os.File, error) {
 	id, err := readIdentity(dir)
 	if errors.Is(err, fs.ErrNotExist) || IsDamage(err) {
-		if s, spareErr := readSpare(dir); spareErr == nil {
+		if s, spareErr := readRejoinInfo(dir); spareErr == nil {
 			id, err = s.Identity, nil
 		}
 	}
@@ -132,18 +132,18 @@ func Reopen(dir string) error {
 		return err
 	}
 	defer lock.Close()
-	p := &Past{dir: dir}
+	p := &RunTracker{dir: dir}
 	data, err := os.ReadFile(filepath.Join(dir, pastFile))
 	if err == nil {
-		err = p.facts.decode(data)
+		err = p.records.decode(data)
 	}
 	if err != nil {
 		return err
 	}
-	if p.facts.Superseded == "" {
+	if p.records.Superseded == "" {
 		return fmt.Errorf("data directory %s has not been replaced by a restore or recovery: start the node as usual", dir)
 	}
-	return p.Change(func(f *Facts) { f.Superseded = "" })
+	return p.Update(func(f *RunRecords) { f.Superseded = "" })
 }
 
 // DropUnfounded empties the directory of a first member whose cluster was never
@@ -151,8 +151,8 @@ func Reopen(dir string) error {
 // as before, without --join. It contains no vote and no log entries. past.json,
 // which proves that, is removed last.
 func DropUnfounded(dir string, log *slog.Logger) error {
-	if p, err := OpenPast(dir); err != nil || !p.known || p.facts.Founded {
-		return nil // the next OpenPast reports any error
+	if p, err := OpenRunTracker(dir); err != nil || !p.fileExists || p.records.Founded {
+		return nil // the next OpenRunTracker reports any error
 	}
 	log.Info("removing the files of a cluster that was never founded, to join a running one", "dir", dir)
 	// The log's directory stays, since it may be a mount point.

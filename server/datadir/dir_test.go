@@ -64,7 +64,7 @@ func TestLockDir(t *testing.T) {
 // The directory of the log may be a mount point or a link.
 func TestDropUnfoundedKeepsTheLogsDirectory(t *testing.T) {
 	dir, _ := usedDir(t)
-	if err := (&Past{dir: dir}).RecordStart(false); err != nil {
+	if err := (&RunTracker{dir: dir}).RecordStart(false); err != nil {
 		t.Fatal(err)
 	}
 	if err := DropUnfounded(dir, slog.New(slog.DiscardHandler)); err != nil {

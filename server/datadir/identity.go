@@ -54,7 +54,7 @@ type Identity struct {
 	// Inherited means that a node that has rejoined keeps the address of a first member.
 	Inherited bool `json:",omitempty"`
 
-	changed []string // names whose address in --cluster differs from the last start
+	movedNames []string // names whose address in --cluster differs from the last start
 }
 
 // Joined reports whether the node joined an existing cluster.
@@ -80,7 +80,7 @@ func (id *Identity) setAddresses(members []address.Member, listen string) {
 	current := id.Addresses[id.Name]
 	for _, m := range members {
 		if current, ok := id.Addresses[m.Name]; ok && current != m.Addr {
-			id.changed = append(id.changed, m.Name)
+			id.movedNames = append(id.movedNames, m.Name)
 		}
 	}
 	id.Addresses = address.ByName(members)

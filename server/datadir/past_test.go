@@ -10,12 +10,12 @@ import (
 )
 
 // starts opens the past of a directory and records the given number of starts.
-func starts(t *testing.T, dir string, times int) *Past {
+func starts(t *testing.T, dir string, times int) *RunTracker {
 	t.Helper()
-	var p *Past
+	var p *RunTracker
 	for range times {
 		var err error
-		if p, err = OpenPast(dir); err != nil {
+		if p, err = OpenRunTracker(dir); err != nil {
 			t.Fatal(err)
 		}
 		if err := p.RecordStart(true); err != nil {
@@ -47,7 +47,7 @@ func TestForgottenRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	peerDir := copyDir(t, peer.dir)
-	peer, err := OpenPast(peerDir) // the runs of peers must survive a restart
+	peer, err := OpenRunTracker(peerDir) // the runs of peers must survive a restart
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,29 +65,29 @@ func TestForgottenRuns(t *testing.T) {
 		{"a directory without a past", starts(t, t.TempDir(), 1).Message(), true},
 		{"a node of the first version", nil, false},
 	} {
-		if run, lost := peer.Check(2, is, c.of); lost != c.lost {
+		if run, lost := peer.CheckPeer(2, is, c.of); lost != c.lost {
 			t.Errorf("%s: %v", c.what, run)
 		}
 	}
-	if run, lost := peer.Check(2, strings.Repeat("0", 32), starts(t, t.TempDir(), 1).Message()); lost {
+	if run, lost := peer.CheckPeer(2, strings.Repeat("0", 32), starts(t, t.TempDir(), 1).Message()); lost {
 		t.Errorf("the runs of another incarnation were compared: %v", run)
 	}
 }
 
 // TestPastIsBounded checks that runs that are too old to compare are accepted.
 func TestPastIsBounded(t *testing.T) {
-	p := &peerpb.Past{Run: 1000, Runs: make([]uint64, pastRuns)}
-	if LacksRun(p, 1000-pastRuns, 7) || !LacksRun(p, 1001-pastRuns, 7) {
+	p := &peerpb.Past{Run: 1000, Runs: make([]uint64, maxRunIDs)}
+	if LacksRun(p, 1000-maxRunIDs, 7) || !LacksRun(p, 1001-maxRunIDs, 7) {
 		t.Error("only the last runs should be compared")
 	}
 }
 
 func TestLostDirectory(t *testing.T) {
 	p := starts(t, t.TempDir(), 1)
-	if err := p.Change(func(f *Facts) { f.Lost = "the reason" }); err != nil {
+	if err := p.Update(func(f *RunRecords) { f.Lost = "the reason" }); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenPast(p.dir); err == nil || !strings.Contains(err.Error(), "the reason") || !strings.Contains(err.Error(), p.dir) {
+	if _, err := OpenRunTracker(p.dir); err == nil || !strings.Contains(err.Error(), "the reason") || !strings.Contains(err.Error(), p.dir) {
 		t.Errorf("openPast: %v", err)
 	}
 }
@@ -99,7 +99,7 @@ func TestTrouble(t *testing.T) {
 	if err := p.SetTrouble(3, "an old copy"); err != nil {
 		t.Fatal(err)
 	}
-	p, err := OpenPast(p.dir)
+	p, err := OpenRunTracker(p.dir)
 	if err != nil || p.Trouble(3) != "an old copy" {
 		t.Fatalf("%q, %v", p.Trouble(3), err)
 	}
@@ -114,8 +114,8 @@ func FuzzPast(f *testing.F) {
 	f.Add([]byte(`{"Run":1,"Runs":["x"]}`))
 	f.Add([]byte(`null`))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		var p Past
-		if p.facts.decode(data) != nil {
+		var p RunTracker
+		if p.records.decode(data) != nil {
 			return
 		}
 		m := p.Message()

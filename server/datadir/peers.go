@@ -64,7 +64,7 @@ func OpenRoster(dir string, id *Identity) (*Roster, error) {
 			r.known[uint64(i+1)] = KnownPeer{Name: name, Given: id.Addresses[name]}
 		}
 	}
-	for _, name := range id.changed {
+	for _, name := range id.movedNames {
 		r.setGiven(name, id.Addresses[name])
 	}
 	delete(r.known, id.ID)
@@ -209,29 +209,29 @@ func (r *Roster) Names() string {
 	return strings.Join(list, ", ")
 }
 
-// Book holds the incarnation that each peer had at first contact. The
+// PeerIncarnations holds the incarnation that each peer had at first contact. The
 // incarnation is saved before the first message of the peer is accepted.
-type Book struct {
+type PeerIncarnations struct {
 	dir string
 
 	mu    sync.Mutex
 	known map[uint64]string // hex
 }
 
-// OpenBook reads the book in a data directory. It is empty if the file is missing.
-func OpenBook(dir string) (*Book, error) {
+// OpenPeerIncarnations reads the book in a data directory. It is empty if the file is missing.
+func OpenPeerIncarnations(dir string) (*PeerIncarnations, error) {
 	data, err := os.ReadFile(filepath.Join(dir, peersFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return &Book{dir: dir, known: map[uint64]string{}}, nil
+		return &PeerIncarnations{dir: dir, known: map[uint64]string{}}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	return decodePeerBook(dir, data)
+	return decodePeerIncarnations(dir, data)
 }
 
-func decodePeerBook(dir string, data []byte) (*Book, error) {
-	b := &Book{dir: dir}
+func decodePeerIncarnations(dir string, data []byte) (*PeerIncarnations, error) {
+	b := &PeerIncarnations{dir: dir}
 	err := decodeJSON(data, &b.known)
 	if err == nil && b.known == nil {
 		err = errors.New("it is null")
@@ -250,39 +250,39 @@ func decodePeerBook(dir string, data []byte) (*Book, error) {
 // Clear removes all entries. A node calls it at its start if its cluster is not
 // founded yet. It has not voted, so it may accept peers with other incarnations
 // than before.
-func (b *Book) Clear() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	clear(b.known)
+func (pi *PeerIncarnations) Clear() {
+	pi.mu.Lock()
+	defer pi.mu.Unlock()
+	clear(pi.known)
 }
 
 // Has reports whether the node has met the peer.
-func (b *Book) Has(id uint64) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	_, ok := b.known[id]
+func (pi *PeerIncarnations) Has(id uint64) bool {
+	pi.mu.Lock()
+	defer pi.mu.Unlock()
+	_, ok := pi.known[id]
 	return ok
 }
 
 // Matches reports whether the peer had the given incarnation at first contact.
-func (b *Book) Matches(id uint64, incarnation string) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.known[id] == incarnation
+func (pi *PeerIncarnations) Matches(id uint64, incarnation string) bool {
+	pi.mu.Lock()
+	defer pi.mu.Unlock()
+	return pi.known[id] == incarnation
 }
 
 // Check reports whether the peer has the same incarnation as at first contact. It
 // adds a new peer to the book.
-func (b *Book) Check(id uint64, incarnation []byte) (same bool, err error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (pi *PeerIncarnations) Check(id uint64, incarnation []byte) (same bool, err error) {
+	pi.mu.Lock()
+	defer pi.mu.Unlock()
 	is := hex.EncodeToString(incarnation)
-	if was, ok := b.known[id]; ok {
+	if was, ok := pi.known[id]; ok {
 		return was == is, nil
 	}
-	b.known[id] = is
-	if err := writeJSON(b.dir, peersFile, b.known); err != nil {
-		delete(b.known, id)
+	pi.known[id] = is
+	if err := writeJSON(pi.dir, peersFile, pi.known); err != nil {
+		delete(pi.known, id)
 		return false, err
 	}
 	return true, nil

@@ -34,7 +34,7 @@ func TestWherePeersAreDialled(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		id.changed = nil
+		id.movedNames = nil
 		if c.given != "" {
 			id.setAddresses([]address.Member{{Name: "a", Addr: "h1:1"}, {Name: "b", Addr: c.given}}, "")
 		}
@@ -83,7 +83,7 @@ func FuzzPeerBook(f *testing.F) {
 	dir := f.TempDir()
 	incarnation := make([]byte, 16)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		b, err := decodePeerBook(dir, data)
+		b, err := decodePeerIncarnations(dir, data)
 		if err != nil {
 			return
 		}
@@ -93,7 +93,7 @@ func FuzzPeerBook(f *testing.F) {
 		if err != nil || known && len(b.known) != before || !known && (!same || len(b.known) != before+1) {
 			t.Fatalf("%q: %v, %v, %v", data, same, err, b.known)
 		}
-		if again, err := OpenBook(dir); !known && (err != nil || len(again.known) != len(b.known)) {
+		if again, err := OpenPeerIncarnations(dir); !known && (err != nil || len(again.known) != len(b.known)) {
 			t.Fatalf("%q: read back as %v, %v", data, again, err)
 		}
 	})
@@ -101,14 +101,14 @@ func FuzzPeerBook(f *testing.F) {
 
 func TestPeerBookRemembers(t *testing.T) {
 	dir := t.TempDir()
-	open := func() *Book {
-		b, err := OpenBook(dir)
+	open := func() *PeerIncarnations {
+		b, err := OpenPeerIncarnations(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return b
 	}
-	check := func(b *Book, id uint64, incarnation string, want bool) {
+	check := func(b *PeerIncarnations, id uint64, incarnation string, want bool) {
 		t.Helper()
 		if same, err := b.Check(id, []byte(incarnation)); err != nil || same != want {
 			t.Errorf("check(%d, %s) = %v, %v; want %v", id, incarnation, same, err, want)
@@ -128,7 +128,7 @@ func TestPeerBookRemembers(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, peersFile), []byte(damaged), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := OpenBook(dir); err == nil || !strings.Contains(err.Error(), "is damaged") {
+		if _, err := OpenPeerIncarnations(dir); err == nil || !strings.Contains(err.Error(), "is damaged") {
 			t.Errorf("the book %s: %v", damaged, err)
 		}
 	}

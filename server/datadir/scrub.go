@@ -11,25 +11,25 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/wholefile"
 )
 
-// Files are the small files of a running node. The node has their content in memory.
-type Files struct {
-	Dir      string
-	Identity *Identity // must not change
-	Roster   *Roster
-	Book     *Book
-	Past     *Past
-	// WithSpare calls its argument with the last saved Spare, which may be nil. No other one
+// MetadataFiles are the small files of a running node. The node has their content in memory.
+type MetadataFiles struct {
+	Dir          string
+	Identity     *Identity // must not change
+	Roster       *Roster
+	Incarnations *PeerIncarnations
+	Runs         *RunTracker
+	// WithRejoinInfo calls its argument with the last saved Spare, which may be nil. No other one
 	// is saved meanwhile.
-	WithSpare func(func(*Spare) error) error
+	WithRejoinInfo func(func(*RejoinInfo) error) error
 }
 
 // Scrub returns an error if a file on the disk differs from its content in memory.
-func (f Files) Scrub() error {
+func (f MetadataFiles) Scrub() error {
 	return f.each(func(name string, content any) error { return compareJSON(f.Dir, name, content) })
 }
 
 // Repair writes the files again that Scrub rejects.
-func (f Files) Repair() error {
+func (f MetadataFiles) Repair() error {
 	return f.each(func(name string, content any) error {
 		if compareJSON(f.Dir, name, content) == nil {
 			return nil
@@ -39,7 +39,7 @@ func (f Files) Repair() error {
 }
 
 // each calls fn with each file, while its content can't change. It returns the first error.
-func (f Files) each(fn func(name string, content any) error) error {
+func (f MetadataFiles) each(fn func(name string, content any) error) error {
 	locked := func(mu *sync.Mutex, do func() error) error {
 		mu.Lock()
 		defer mu.Unlock()
@@ -51,10 +51,10 @@ func (f Files) each(fn func(name string, content any) error) error {
 	if err := locked(&f.Roster.mu, func() error { return fn(rosterFile, f.Roster.known) }); err != nil {
 		return err
 	}
-	if err := locked(&f.Past.mu, func() error { return fn(pastFile, &f.Past.facts) }); err != nil {
+	if err := locked(&f.Runs.mu, func() error { return fn(pastFile, &f.Runs.records) }); err != nil {
 		return err
 	}
-	err := f.WithSpare(func(s *Spare) error {
+	err := f.WithRejoinInfo(func(s *RejoinInfo) error {
 		if s == nil {
 			return nil
 		}
@@ -63,11 +63,11 @@ func (f Files) each(fn func(name string, content any) error) error {
 	if err != nil {
 		return err
 	}
-	return locked(&f.Book.mu, func() error {
-		if len(f.Book.known) == 0 { // an empty book is never saved
+	return locked(&f.Incarnations.mu, func() error {
+		if len(f.Incarnations.known) == 0 { // an empty book is never saved
 			return nil
 		}
-		return fn(peersFile, f.Book.known)
+		return fn(peersFile, f.Incarnations.known)
 	})
 }
 

@@ -20,26 +20,26 @@ import (
 // conditions of a transaction, and what is to be written. One goroutine uses it.
 type attempt struct {
 	*Server
-	strategy
-	position
+	retryStrategy
+	storeSummary
 	ctx    context.Context
 	permit access.Permit
-	held   holdings
+	held   memoryUse
 	room   *quota.Reservation // covers held; may be nil
 
 	// The outcome depends on these.
-	files   map[string]*client.File // must be unchanged; nil if missing
-	exist   []string                // leases that must exist
-	present []string                // other files that must exist
-	ranges  []keyRange              // must be unchanged
+	files          map[string]*client.File // must be unchanged; nil if missing
+	requiredLeases []string                // leases that must exist
+	requiredFiles  []string                // other files that must exist
+	ranges         []keyRange              // must be unchanged
 
-	ops     []client.Op
-	changes []change
-	origin  *origin // nil means that the caller makes the change, with its rights
+	ops         []client.Op
+	changes     []change
+	attribution *attribution // nil means that the caller makes the change, with its rights
 }
 
-// holdings counts the keys that an attempt holds, and the values of its response.
-type holdings struct{ keys, keyBytes, valueBytes int64 }
+// memoryUse counts the keys that an attempt holds, and the values of its response.
+type memoryUse struct{ keys, keyBytes, valueBytes int64 }
 
 // change is a put or a deletion of a key.
 type change struct {
@@ -50,8 +50,8 @@ type change struct {
 	old   *mvccpb.KeyValue // at the rev of the attempt; nil if missing
 }
 
-// origin is the author and the message of a change.
-type origin struct{ author, message string }
+// attribution is the author and the message of a change.
+type attribution struct{ author, message string }
 
 // author returns the name of this node in the history.
 func (s *Server) author() string { return "node " + s.cfg.Name }
@@ -98,8 +98,8 @@ func (a *attempt) reserve() error {
 	return nil
 }
 
-// file reads a file on which the outcome depends. It returns nil if the file is missing.
-func (a *attempt) file(path string) (*client.File, error) {
+// readFile reads a file on which the outcome depends. It returns nil if the file is missing.
+func (a *attempt) readFile(path string) (*client.File, error) {
 	f, known := a.files[path]
 	if known || len(path) > store.MaxPath {
 		return f, nil
@@ -122,9 +122,9 @@ const (
 	onContents
 )
 
-// key reads a key on whose contents the outcome depends. It returns nil if the key is missing.
-func (a *attempt) key(key []byte) (*mvccpb.KeyValue, error) {
-	f, err := a.file(etcdfile.Path(key))
+// readKey reads a key on whose contents the outcome depends. It returns nil if the key is missing.
+func (a *attempt) readKey(key []byte) (*mvccpb.KeyValue, error) {
+	f, err := a.readFile(etcdfile.Path(key))
 	return keyValue(key, f), err
 }
 
@@ -132,22 +132,22 @@ func (a *attempt) key(key []byte) (*mvccpb.KeyValue, error) {
 // the time of the commit.
 func (a *attempt) lookUp(key []byte, d dependence) (*mvccpb.KeyValue, error) {
 	if d == onContents {
-		return a.key(key)
+		return a.readKey(key)
 	}
 	kv, err := a.keyAt(a.ctx, key, a.rev)
 	if err != nil || d == onNothing {
 		return kv, err
 	}
 	if kv == nil {
-		return a.key(key)
+		return a.readKey(key)
 	}
-	a.present = append(a.present, etcdfile.Path(key))
+	a.requiredFiles = append(a.requiredFiles, etcdfile.Path(key))
 	return kv, nil
 }
 
-// keys returns the keys of r in order, without the attempt's changes. d applies only to a
+// readKeys returns the keys of r in order, without the attempt's changes. d applies only to a
 // single key: the store can check no less of a range than all its contents.
-func (a *attempt) keys(r keyRange, d dependence) ([]*mvccpb.KeyValue, error) {
+func (a *attempt) readKeys(r keyRange, d dependence) ([]*mvccpb.KeyValue, error) {
 	if r.single() {
 		kv, err := a.lookUp(r.key, d)
 		if kv == nil {
@@ -165,22 +165,22 @@ func (a *attempt) keys(r keyRange, d dependence) ([]*mvccpb.KeyValue, error) {
 	return kvs, err
 }
 
-// write plans c, but not the updates of the lists of leases.
-func (a *attempt) write(c change) {
+// planWrite plans c, but not the updates of the lists of leases.
+func (a *attempt) planWrite(c change) {
 	a.changes = append(a.changes, c)
 	a.ops = append(a.ops, client.Op{Path: etcdfile.Path(c.key), Value: c.value, Del: c.del})
 }
 
-// change plans c, and moves its key from the old lease's list to the new lease's.
-func (a *attempt) change(c change) error {
-	a.write(c)
+// planChange plans c, and moves its key from the old lease's list to the new lease's.
+func (a *attempt) planChange(c change) error {
+	a.planWrite(c)
 	old := c.old.GetLease()
 	if c.lease != 0 {
-		if err := a.list(c.lease, c.key); err != nil {
+		if err := a.addToLeaseList(c.lease, c.key); err != nil {
 			return err
 		}
 	}
-	if old == 0 || old == c.lease || a.listing == addToLists {
+	if old == 0 || old == c.lease || a.leaseLists == addToLists {
 		return nil
 	}
 	entry, err := a.fileAt(a.ctx, etcdfile.LeasedKey(old, c.key), a.rev)
@@ -190,21 +190,21 @@ func (a *attempt) change(c change) error {
 	return err
 }
 
-// list makes sure that the list of a lease has the key after the commit.
-func (a *attempt) list(id int64, key []byte) error {
+// addToLeaseList makes sure that the list of a lease has the key after the commit.
+func (a *attempt) addToLeaseList(id int64, key []byte) error {
 	path := etcdfile.LeasedKey(id, key)
 	entry, err := a.fileAt(a.ctx, path, a.rev)
-	if entry == nil || a.listing == addToLists {
+	if entry == nil || a.leaseLists == addToLists {
 		a.ops = append(a.ops, client.SetOp(path, key))
 	} else {
-		a.present = append(a.present, path)
+		a.requiredFiles = append(a.requiredFiles, path)
 	}
 	return err
 }
 
-// compacted returns the revision of the last compaction. As in etcd, it is -1 at first.
-func (a *attempt) compacted() (int64, error) {
-	f, err := a.file(etcdfile.Compacted)
+// compactedRev returns the revision of the last compaction. As in etcd, it is -1 at first.
+func (a *attempt) compactedRev() (int64, error) {
+	f, err := a.readFile(etcdfile.Compacted)
 	rev := int64(-1)
 	if f != nil {
 		rev, _ = strconv.ParseInt(string(f.Value), 10, 64)
@@ -216,7 +216,7 @@ func (a *attempt) compacted() (int64, error) {
 // firstRev returns the oldest revision from which clients may read and watch the keys. Other
 // keys may reach further back, or less far.
 func (a *attempt) firstRev(keys keyRange) (int64, error) {
-	rev, err := a.compacted()
+	rev, err := a.compactedRev()
 	if err != nil {
 		return 0, err
 	}

@@ -30,7 +30,7 @@ import (
 // candidate is a call of Lock or Campaign that has put its key.
 type candidate struct {
 	*v3electionpb.LeaderKey
-	written   int64 // the rev of the put
+	putRev    int64 // the rev of the put
 	incumbent bool  // the key was the oldest even before the call
 }
 
@@ -38,7 +38,7 @@ type candidate struct {
 func (s *Server) Campaign(ctx context.Context, r *v3electionpb.CampaignRequest) (*v3electionpb.CampaignResponse, error) {
 	ctx, cancel := s.whileServing(quota.WithReservation(ctx, nil)) // keep no memory while waiting
 	defer cancel()
-	identity := s.gate.Permit(ctx).Identity()
+	identity := s.admission.Permit(ctx).Identity()
 	if err := s.reserveWatch(identity); err != nil {
 		return nil, err
 	}
@@ -50,14 +50,14 @@ func (s *Server) Campaign(ctx context.Context, r *v3electionpb.CampaignRequest) 
 		}
 		r.Lease = granted.ID
 	}
-	c, err := s.enroll(ctx, r)
+	c, err := s.putCandidate(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	if c.incumbent {
-		return &v3electionpb.CampaignResponse{Header: s.header(c.written), Leader: c.LeaderKey}, nil
+		return &v3electionpb.CampaignResponse{Header: s.header(c.putRev), Leader: c.LeaderKey}, nil
 	}
-	header, err := s.awaitVictory(ctx, c)
+	header, err := s.awaitLeadership(ctx, c)
 	if err != nil {
 		s.withdraw(ctx, c)
 		return nil, err
@@ -65,12 +65,12 @@ func (s *Server) Campaign(ctx context.Context, r *v3electionpb.CampaignRequest) 
 	return &v3electionpb.CampaignResponse{Header: header, Leader: c.LeaderKey}, nil
 }
 
-// enroll puts the caller's key. A key that exists keeps its place.
-func (s *Server) enroll(ctx context.Context, r *v3electionpb.CampaignRequest) (candidate, error) {
+// putCandidate puts the caller's key. A key that exists keeps its place.
+func (s *Server) putCandidate(ctx context.Context, r *v3electionpb.CampaignRequest) (candidate, error) {
 	detached, cancel := s.detach(ctx)
 	defer cancel()
 	me := &v3electionpb.LeaderKey{Name: r.Name, Key: fmt.Appendf(nil, "%s/%x", r.Name, r.Lease), Lease: r.Lease}
-	oldest := candidates(r.Name, pb.RangeRequest_ASCEND, 1)
+	oldest := candidateRange(r.Name, pb.RangeRequest_ASCEND, 1)
 	getOldest := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: oldest}}
 	for ctx.Err() == nil {
 		found, err := s.Range(ctx, &pb.RangeRequest{Key: me.Key})
@@ -95,7 +95,7 @@ func (s *Server) enroll(ctx context.Context, r *v3electionpb.CampaignRequest) (c
 			holder := firstKey(res.Responses[0].GetResponseRange())
 			return candidate{
 				LeaderKey: me,
-				written:   res.Header.Revision,
+				putRev:    res.Header.Revision,
 				incumbent: bytes.Equal(holder.GetKey(), me.Key),
 			}, nil
 		}
@@ -111,9 +111,9 @@ func firstKey(res *pb.RangeResponse) *mvccpb.KeyValue {
 	return res.Kvs[0]
 }
 
-// awaitVictory waits until the key of c is the oldest.
-func (s *Server) awaitVictory(ctx context.Context, c candidate) (*pb.ResponseHeader, error) {
-	query := candidates(c.Name, pb.RangeRequest_DESCEND, 2) // c and its predecessor
+// awaitLeadership waits until the key of c is the oldest.
+func (s *Server) awaitLeadership(ctx context.Context, c candidate) (*pb.ResponseHeader, error) {
+	query := candidateRange(c.Name, pb.RangeRequest_DESCEND, 2) // c and its predecessor
 	query.MaxCreateRevision = c.Rev
 	for {
 		res, err := s.Range(ctx, query)
@@ -123,7 +123,7 @@ func (s *Server) awaitVictory(ctx context.Context, c candidate) (*pb.ResponseHea
 		if !bytes.Equal(firstKey(res).GetKey(), c.Key) {
 			return nil, status.Error(codes.Unknown, "mutex: session is expired")
 		}
-		if err := mayWrite(s.gate.Permit(ctx), c.Key); err != nil { // the rule has changed
+		if err := mayWrite(s.admission.Permit(ctx), c.Key); err != nil { // the rule has changed
 			return nil, err
 		}
 		if len(res.Kvs) == 1 {
@@ -143,13 +143,13 @@ func (s *Server) withdraw(ctx context.Context, c candidate) {
 	ctx, cancel := s.detach(ctx)
 	defer cancel()
 	for {
-		_, err := s.transact(ctx, latest, func(a *attempt) error {
-			kv, err := a.key(c.Key)
-			if err != nil || kv.GetModRevision() != c.written {
+		_, err := s.transact(ctx, linearizable, func(a *attempt) error {
+			kv, err := a.readKey(c.Key)
+			if err != nil || kv.GetModRevision() != c.putRev {
 				return err
 			}
-			a.origin = &origin{author: cmp.Or(a.permit.Who(), s.author())}
-			return a.change(change{key: c.Key, del: true, old: kv})
+			a.attribution = &attribution{author: cmp.Or(a.permit.Author(), s.author())}
+			return a.planChange(change{key: c.Key, del: true, old: kv})
 		})
 		if err == nil {
 			return

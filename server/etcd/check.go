@@ -12,42 +12,42 @@ import (
 
 // mayRead returns an error unless p may read all keys that r can have.
 func mayRead(p access.Permit, r keyRange) error {
-	if p.Admin() == nil {
+	if p.CheckAdmin() == nil {
 		return nil
 	}
 	if r.single() {
-		return denied(p.Read(etcdfile.Path(r.key)))
+		return denied(p.CheckRead(etcdfile.Path(r.key)))
 	}
 	g, err := store.CompileGlob(r.glob())
 	if err != nil {
 		return err
 	}
-	return denied(p.Whole(g))
+	return denied(p.CheckWholeGlob(g))
 }
 
 // mayWrite returns an error unless p may write the key.
-func mayWrite(p access.Permit, key []byte) error { return denied(p.Write(etcdfile.Path(key))) }
+func mayWrite(p access.Permit, key []byte) error { return denied(p.CheckWrite(etcdfile.Path(key))) }
 
-// effects is what a request may do in any of its branches.
-type effects struct {
+// txnEffects is what a request may do in any of its branches.
+type txnEffects struct {
 	reads, puts, dels []keyRange
 	linearizable      bool
-	duplicate         bool // it puts a key that it also puts or deletes elsewhere
+	hasDuplicateKey   bool // it puts a key that it also puts or deletes elsewhere
 }
 
-func (e *effects) add(o effects) {
+func (e *txnEffects) add(o txnEffects) {
 	e.reads = append(e.reads, o.reads...)
 	e.puts = append(e.puts, o.puts...)
 	e.dels = append(e.dels, o.dels...)
 	e.linearizable = e.linearizable || o.linearizable
-	e.duplicate = e.duplicate || o.duplicate
+	e.hasDuplicateKey = e.hasDuplicateKey || o.hasDuplicateKey
 }
 
 // writes returns the number of puts and deletes.
-func (e *effects) writes() int { return len(e.puts) + len(e.dels) }
+func (e *txnEffects) writes() int { return len(e.puts) + len(e.dels) }
 
 // overlaps reports whether e puts a key that o puts or deletes.
-func (e *effects) overlaps(o *effects) bool {
+func (e *txnEffects) overlaps(o *txnEffects) bool {
 	return slices.ContainsFunc(e.puts, func(put keyRange) bool {
 		has := func(r keyRange) bool { return r.has(put.key) }
 		return slices.ContainsFunc(o.puts, has) || slices.ContainsFunc(o.dels, has)
@@ -56,8 +56,8 @@ func (e *effects) overlaps(o *effects) bool {
 
 // authorize returns an error unless p permits all effects. The keys that are deleted from
 // a range must be checked when they are known.
-func (e *effects) authorize(p access.Permit) error {
-	if p.Admin() == nil {
+func (e *txnEffects) authorize(p access.Permit) error {
+	if p.CheckAdmin() == nil {
 		return nil
 	}
 	for _, r := range slices.Concat(e.puts, e.dels) {
@@ -78,7 +78,7 @@ func (e *effects) authorize(p access.Permit) error {
 
 // checkTxn returns the effects of r, or the error with which etcd rejects it. Each list of
 // r may have room entries.
-func checkTxn(r *pb.TxnRequest, room int) (all effects, err error) {
+func checkTxn(r *pb.TxnRequest, room int) (all txnEffects, err error) {
 	room -= max(len(r.Compare), len(r.Success), len(r.Failure))
 	if room < 0 {
 		return all, rpctypes.ErrGRPCTooManyOps
@@ -91,7 +91,7 @@ func checkTxn(r *pb.TxnRequest, room int) (all effects, err error) {
 	}
 	all.linearizable = len(r.Success)+len(r.Failure) == 0
 	for _, ops := range [...][]*pb.RequestOp{r.Success, r.Failure} {
-		var branch effects
+		var branch txnEffects
 		for _, op := range ops {
 			e, err := checkOp(op, room)
 			if err != nil {
@@ -103,7 +103,7 @@ func checkTxn(r *pb.TxnRequest, room int) (all effects, err error) {
 			if len(all.reads)+len(branch.reads)+len(e.reads) > maxTxnReads {
 				return all, errTooManyReads
 			}
-			e.duplicate = e.duplicate || e.overlaps(&branch) || branch.overlaps(&e)
+			e.hasDuplicateKey = e.hasDuplicateKey || e.overlaps(&branch) || branch.overlaps(&e)
 			branch.add(e)
 		}
 		all.add(branch)
@@ -111,7 +111,7 @@ func checkTxn(r *pb.TxnRequest, room int) (all effects, err error) {
 	return all, nil
 }
 
-func checkOp(op *pb.RequestOp, room int) (e effects, err error) {
+func checkOp(op *pb.RequestOp, room int) (e txnEffects, err error) {
 	get := op.GetRequestRange()
 	put := op.GetRequestPut()
 	del := op.GetRequestDeleteRange()
@@ -123,7 +123,7 @@ func checkOp(op *pb.RequestOp, room int) (e effects, err error) {
 		err = rpctypes.ErrGRPCKeyNotFound
 	case len(get.GetKey())+len(put.GetKey())+len(del.GetKey()) == 0:
 		err = rpctypes.ErrGRPCEmptyKey
-	case get != nil && (order(get.SortTarget) == nil || get.SortOrder < 0 || get.SortOrder > pb.RangeRequest_DESCEND):
+	case get != nil && (comparatorFor(get.SortTarget) == nil || get.SortOrder < 0 || get.SortOrder > pb.RangeRequest_DESCEND):
 		err = rpctypes.ErrGRPCInvalidSortOption
 	case get != nil:
 		e.reads = []keyRange{{get.Key, get.RangeEnd}}

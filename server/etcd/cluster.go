@@ -94,24 +94,24 @@ func (s *Server) Alarm(_ context.Context, r *pb.AlarmRequest) (*pb.AlarmResponse
 
 // AuthStatus implements the Auth service.
 func (s *Server) AuthStatus(context.Context, *pb.AuthStatusRequest) (*pb.AuthStatusResponse, error) {
-	return &pb.AuthStatusResponse{Header: s.header(0), Enabled: s.gate.Keyed()}, nil
+	return &pb.AuthStatusResponse{Header: s.header(0), Enabled: s.admission.HasKeys()}, nil
 }
 
 // Authenticate implements the Auth service. The user is the name of an access rule, and the
 // password is its token. The client gets the same token back, so it is valid at all nodes.
 func (s *Server) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
-	if !s.gate.Keyed() {
+	if !s.admission.HasKeys() {
 		return nil, rpctypes.ErrGRPCAuthNotEnabled
 	}
 	ctx = metadata.NewIncomingContext(ctx, metadata.Pairs("authorization", "Bearer "+r.Password))
-	valid := func() bool { return r.Name != "" && r.Password != "" && s.gate.Permit(ctx).Identity() == r.Name }
+	valid := func() bool { return r.Name != "" && r.Password != "" && s.admission.Permit(ctx).Identity() == r.Name }
 	if !valid() {
 		if _, err := s.db.Rev(ctx); err != nil { // this node may lack the rule
 			return nil, err
 		}
 	}
 	if !valid() {
-		s.gate.Denied(ctx, "authenticate", "")
+		s.admission.RecordDenial(ctx, "authenticate", "")
 		return nil, rpctypes.ErrGRPCAuthFailed
 	}
 	return &pb.AuthenticateResponse{Header: s.header(0), Token: r.Password}, nil

@@ -15,21 +15,21 @@ func (a *attempt) commit() (int64, error) {
 	for i, op := range a.ops {
 		cmd.Ops[i] = store.Op(op)
 	}
-	for _, path := range slices.Concat(a.exist, a.present) {
+	for _, path := range slices.Concat(a.requiredLeases, a.requiredFiles) {
 		cmd.Conds = append(cmd.Conds, unchanged(path, math.MaxInt64))
 	}
 	for path, f := range a.files {
-		cmd.Conds = append(cmd.Conds, still(path, f))
+		cmd.Conds = append(cmd.Conds, stillHas(path, f))
 	}
 	for _, stem := range a.rangeStems() {
 		cmd.Conds = append(cmd.Conds, store.Condition{Path: stem + "**", Kind: store.DirUnchanged, Rev: a.rev})
 	}
-	cmd.Message = etcdfile.LeaseMessage(a.permit.Who(), a.puts()...)
-	if a.origin != nil {
-		cmd.Author = a.origin.author
-		cmd.Message = a.origin.message
+	cmd.Message = etcdfile.LeaseMessage(a.permit.Author(), a.puts()...)
+	if a.attribution != nil {
+		cmd.Author = a.attribution.author
+		cmd.Message = a.attribution.message
 	} else {
-		a.permit.Sign(cmd) // the store rejects cmd if this node lacks a change of the rules
+		a.permit.Stamp(cmd) // the store rejects cmd if this node lacks a change of the rules
 	}
 	err := a.checkSize(cmd)
 	if err != nil && a.iso == optimistic {
@@ -88,8 +88,8 @@ func unchanged(path string, rev int64) store.Condition {
 	return store.Condition{Path: path, Kind: store.Unchanged, Rev: rev}
 }
 
-// still returns the condition that path still has the file f, or none if f is nil.
-func still(path string, f *client.File) store.Condition {
+// stillHas returns the condition that path still has the file f, or none if f is nil.
+func stillHas(path string, f *client.File) store.Condition {
 	if f == nil {
 		return store.Condition{Path: path, Kind: store.Missing}
 	}

@@ -14,27 +14,27 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
-// timers knows since when each lease has had no keep-alive, by this server's clock.
-type timers struct {
-	outage time.Duration // a longer time without a majority gives all leases their full TTL
+// leaseTimers knows since when each lease has had no keep-alive, by this server's clock.
+type leaseTimers struct {
+	minOutage time.Duration // a longer time without a majority gives all leases their full TTL
 
-	mu      sync.Mutex // guards the fields below, and those of the timers
-	leases  map[int64]*timer
-	usage   usage
-	contact time.Time // of the last response of a majority
-	resumed time.Time // end of the last outage
+	mu         sync.Mutex // guards the fields below, and those of the timers
+	leases     map[int64]*leaseTimer
+	usage      identityUsage
+	lastQuorum time.Time // of the last response of a majority
+	outageEnd  time.Time // end of the last outage
 }
 
-// timer is the timer of a lease. If rev is 0, the lease is deleted but may still have keys.
-type timer struct {
+// leaseTimer is the timer of a lease. If rev is 0, the lease is deleted but may still have keys.
+type leaseTimer struct {
 	lease
-	rev     int64     // of the last keep-alive
-	since   time.Time // when the server learned of that rev
-	running bool      // the server is revoking the lease
+	rev      int64     // of the last keep-alive
+	since    time.Time // when the server learned of that rev
+	revoking bool      // the server is revoking the lease
 }
 
 // set replaces the timer of a lease. A nil t removes it. The caller holds ts.mu.
-func (ts *timers) set(id int64, t *timer) {
+func (ts *leaseTimers) set(id int64, t *leaseTimer) {
 	if old := ts.leases[id]; old != nil && old.rev != 0 {
 		ts.usage.add(old.owner, -1)
 	}
@@ -48,30 +48,30 @@ func (ts *timers) set(id int64, t *timer) {
 }
 
 // hasRoom reports whether identity may have another lease. The count lags by a moment.
-func (ts *timers) hasRoom(identity string) bool {
+func (ts *leaseTimers) hasRoom(identity string) bool {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	return ts.usage.hasRoom(identity)
 }
 
-func (ts *timers) count() int {
+func (ts *leaseTimers) count() int {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	return ts.usage.total
 }
 
-// idle returns how much of its TTL a lease has used, if its last keep-alive was at rev.
-func (ts *timers) idle(id, rev int64) time.Duration {
+// sinceKeepAlive returns how much of its TTL a lease has used, if its last keep-alive was at rev.
+func (ts *leaseTimers) sinceKeepAlive(id, rev int64) time.Duration {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	if t := ts.leases[id]; t != nil && t.rev >= rev {
-		return min(time.Since(t.since), time.Since(ts.resumed))
+		return min(time.Since(t.since), time.Since(ts.outageEnd))
 	}
 	return 0
 }
 
-// pause returns what remains of the renewalPause of a lease.
-func (ts *timers) pause(id int64) time.Duration {
+// untilNextRenewal returns what remains of the renewalPause of a lease.
+func (ts *leaseTimers) untilNextRenewal(id int64) time.Duration {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	if t := ts.leases[id]; t != nil {
@@ -80,30 +80,30 @@ func (ts *timers) pause(id int64) time.Duration {
 	return renewalPause
 }
 
-// any reports whether a lease has a timer.
-func (ts *timers) any() bool {
+// hasAny reports whether a lease has a timer.
+func (ts *leaseTimers) hasAny() bool {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	return len(ts.leases) > 0
 }
 
 // due records a response of a majority, and returns the leases to revoke.
-func (ts *timers) due() map[int64]*timer {
+func (ts *leaseTimers) due() map[int64]*leaseTimer {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	now := time.Now()
-	if now.Sub(ts.contact) > ts.outage {
-		ts.resumed = now
+	if now.Sub(ts.lastQuorum) > ts.minOutage {
+		ts.outageEnd = now
 	}
-	ts.contact = now
-	due := map[int64]*timer{}
+	ts.lastQuorum = now
+	due := map[int64]*leaseTimer{}
 	for id, t := range ts.leases {
-		limit := helpAfter
+		limit := takeOverAfter
 		if t.rev != 0 {
 			limit = t.duration() + t.duration()/50 // the client's clock may be slower
 		}
-		if !t.running && min(now.Sub(t.since), now.Sub(ts.resumed)) > limit {
-			t.running = true
+		if !t.revoking && min(now.Sub(t.since), now.Sub(ts.outageEnd)) > limit {
+			t.revoking = true
 			due[id] = t
 		}
 	}
@@ -130,22 +130,22 @@ func (s *Server) watchLeases(ctx context.Context) error {
 	for step, err := range s.db.WatchSteps(ctx, etcdfile.LeaseDir+"*", client.Snapshot(), client.NoResync()) {
 		var lists []int64
 		if first && err == nil { // all servers may have stopped during a revocation
-			lists, err = s.lists(ctx, step.Rev)
+			lists, err = s.leasesWithLists(ctx, step.Rev)
 		}
 		if err != nil {
 			return err
 		}
 		ts.mu.Lock()
 		if first {
-			ts.leases = map[int64]*timer{}
-			ts.usage = newUsage(ts.usage.limit)
+			ts.leases = map[int64]*leaseTimer{}
+			ts.usage = newIdentityUsage(ts.usage.limit)
 			first = false
 		}
 		for _, id := range lists {
-			ts.set(id, &timer{since: time.Now()})
+			ts.set(id, &leaseTimer{since: time.Now()})
 		}
 		for _, ev := range step.Events {
-			t := &timer{since: time.Now()}
+			t := &leaseTimer{since: time.Now()}
 			if !ev.Del && livestate.KindOf(ev.Path, ev.Value) == livestate.EtcdLeases {
 				t.lease = parseLease(ev.Value)
 				t.rev = ev.Rev
@@ -180,7 +180,7 @@ func (s *Server) expireLeases(ctx context.Context, slots *semaphore.Weighted) {
 }
 
 // expire revokes a lease whose timer has run out.
-func (s *Server) expire(ctx context.Context, id int64, t *timer) {
+func (s *Server) expire(ctx context.Context, id int64, t *leaseTimer) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	end := s.leaseEnd(id, "has ended")
@@ -198,7 +198,7 @@ func (s *Server) expire(ctx context.Context, id int64, t *timer) {
 	ts := &s.timers
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	t.running = false
+	t.revoking = false
 	if err == nil && ts.leases[id] == t {
 		ts.set(id, nil)
 	}
@@ -206,8 +206,8 @@ func (s *Server) expire(ctx context.Context, id int64, t *timer) {
 
 // deleteExpired deletes the file of a lease, unless it was renewed. It does not wait for the
 // end of an outage.
-func (s *Server) deleteExpired(ctx context.Context, id int64, t *timer, message string) error {
-	ctx, cancel := context.WithTimeout(ctx, s.timers.outage)
+func (s *Server) deleteExpired(ctx context.Context, id int64, t *leaseTimer, message string) error {
+	ctx, cancel := context.WithTimeout(ctx, s.timers.minOutage)
 	defer cancel()
 	path := etcdfile.Lease(id)
 	_, err := s.db.Txn(ctx, client.Txn{

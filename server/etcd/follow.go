@@ -28,12 +28,12 @@ func (ws *watchStream) follow(ctx context.Context, w *watch) {
 		err := ws.advance(ctx, w)
 		if err == nil && time.Since(checked) >= checkRightsEvery {
 			checked = time.Now()
-			err = mayRead(ws.gate.Permit(ws.ctx), w.keys)
+			err = mayRead(ws.admission.Permit(ws.ctx), w.keys)
 		}
 		if err != nil {
-			ws.broken(w, err)
+			ws.handleError(w, err)
 		}
-		behind := w.next <= w.missed
+		behind := w.next <= w.historyUntil
 		ws.mu.Unlock()
 		if err != nil {
 			return
@@ -51,15 +51,15 @@ func (ws *watchStream) follow(ctx context.Context, w *watch) {
 
 // advance sends the next events of w.
 func (ws *watchStream) advance(ctx context.Context, w *watch) error {
-	if w.next <= w.missed {
-		return ws.readHistory(ctx, w, w.missed)
+	if w.next <= w.historyUntil {
+		return ws.readHistory(ctx, w, w.historyUntil)
 	}
 	if err := ws.checkQuarantine(); err != nil {
 		return err
 	}
 	events, rev, lagged := w.sub.Next()
 	if lagged {
-		w.missed = rev
+		w.historyUntil = rev
 		return nil
 	}
 	return ws.deliverUpTo(w, rev, events, nil)
@@ -71,11 +71,11 @@ func (ws *watchStream) readHistory(ctx context.Context, w *watch, end int64) err
 		return err
 	}
 	ws.awaitIdle() // the previous response may be waiting for the same memory
-	view := func(fn func(state.View)) { ws.cfg.State.ViewFor(access.Anybody(""), fn) }
+	view := func(fn func(state.View)) { ws.cfg.State.ViewFor(access.OpenCaller(""), fn) }
 	var span store.Span
 	var events []*store.Event
 	var failure *store.Error
-	room := ws.gate.NewReservation(ctx)
+	room := ws.admission.NewReservation(ctx)
 	defer room.Release()
 	err := room.Fill(ctx, func() bool {
 		span = store.Span{From: w.next, To: end}
@@ -92,7 +92,7 @@ func (ws *watchStream) readHistory(ctx context.Context, w *watch, end int64) err
 	if failure != nil {
 		return storeError(failure)
 	}
-	grant := room.Share(nil)
+	grant := room.ToGrant(nil)
 	defer grant.Release()
 	ws.granted = 0
 	err = ws.deliverUpTo(w, span.From-1, events, grant)

@@ -97,7 +97,7 @@ var (
 // newGateway returns the server for calls as JSON, /version and the health probes.
 func (s *Server) newGateway() *http.Server {
 	mux := http.NewServeMux()
-	route := func(service, name string, serve func(x *exchange)) {
+	route := func(service, name string, serve func(x *gatewayCall)) {
 		for _, path := range routes[name] {
 			h := func(w http.ResponseWriter, r *http.Request) { s.serveJSON(w, r, "/"+service+"/"+name, serve) }
 			mux.HandleFunc("POST /v3/"+path, h)
@@ -106,10 +106,10 @@ func (s *Server) newGateway() *http.Server {
 	}
 	for _, service := range services {
 		for _, m := range service.Methods {
-			route(service.ServiceName, m.MethodName, func(x *exchange) { x.unary(m.Handler) })
+			route(service.ServiceName, m.MethodName, func(x *gatewayCall) { x.unary(m.Handler) })
 		}
 		for _, m := range service.Streams {
-			route(service.ServiceName, m.StreamName, func(x *exchange) { x.stream(m.Handler) })
+			route(service.ServiceName, m.StreamName, func(x *gatewayCall) { x.stream(m.Handler) })
 		}
 	}
 	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) {
@@ -138,8 +138,8 @@ func (s *Server) newGateway() *http.Server {
 	}
 }
 
-// exchange is an HTTP request in the shape of a gRPC stream.
-type exchange struct {
+// gatewayCall is an HTTP request in the shape of a gRPC stream.
+type gatewayCall struct {
 	grpc.ServerStream // nil; its other methods are not called
 
 	s      *Server
@@ -148,19 +148,19 @@ type exchange struct {
 	r      *http.Request
 	ctx    context.Context
 	client *transfer.Response
-	hold   quota.Hold         // for the requests
+	hold   quota.RequestHold  // for the requests
 	room   *quota.Reservation // for each response
 	in     *json.Decoder
 	sent   bool
 }
 
-func (s *Server) serveJSON(w http.ResponseWriter, r *http.Request, method string, serve func(*exchange)) {
+func (s *Server) serveJSON(w http.ResponseWriter, r *http.Request, method string, serve func(*gatewayCall)) {
 	w.Header().Set("Content-Type", "application/json")
 	md := metadata.MD{rpctypes.MetadataRequireLeaderKey: r.Header.Values("Grpc-Metadata-" + rpctypes.MetadataRequireLeaderKey)}
 	if header := r.Header.Get("Authorization"); header != "" {
 		md.Set("authorization", bearer(header))
 	}
-	x := &exchange{s: s, method: method, w: w, r: r, ctx: metadata.NewIncomingContext(r.Context(), md)}
+	x := &gatewayCall{s: s, method: method, w: w, r: r, ctx: metadata.NewIncomingContext(r.Context(), md)}
 	x.client = transfer.NewResponse(r.Context(), w, w, sendTimeout)
 	if r.Header.Get("Origin") != "" { // any web page could write through a browser on this machine
 		x.fail(noEnvelope, status.Error(codes.PermissionDenied, "the etcd port does not serve browsers; use doozer's web port"))
@@ -171,61 +171,61 @@ func (s *Server) serveJSON(w http.ResponseWriter, r *http.Request, method string
 		x.fail(noEnvelope, err)
 		return
 	}
-	x.room = s.gate.NewReservation(x.ctx)
+	x.room = s.admission.NewReservation(x.ctx)
 	defer x.room.Release()
 	x.ctx = quota.WithReservation(x.ctx, x.room)
-	x.hold = s.gate.ShareOf(x.ctx).NewHold()
+	x.hold = s.admission.ShareOf(x.ctx).NewRequestHold()
 	defer x.hold.Release()
 	serve(x)
 }
 
-func (x *exchange) unary(handler grpc.MethodHandler) {
-	res, err := x.s.call(x.ctx, x.method, func(ctx context.Context) (any, error) {
-		if err := x.readBody(); err != nil {
+func (gc *gatewayCall) unary(handler grpc.MethodHandler) {
+	res, err := gc.s.call(gc.ctx, gc.method, func(ctx context.Context) (any, error) {
+		if err := gc.readBody(); err != nil {
 			return nil, err
 		}
-		return handler(x.s, ctx, func(m any) error {
-			if err := x.RecvMsg(m); err != io.EOF {
+		return handler(gc.s, ctx, func(m any) error {
+			if err := gc.RecvMsg(m); err != io.EOF {
 				return err
 			}
 			return nil // an empty body is an empty request
 		}, nil)
 	})
 	if err != nil {
-		x.fail(noEnvelope, err)
+		gc.fail(noEnvelope, err)
 		return
 	}
-	_ = x.write(noEnvelope, res) // the client is gone
+	_ = gc.write(noEnvelope, res) // the client is gone
 }
 
-func (x *exchange) stream(handler grpc.StreamHandler) {
-	err := x.s.callStream(x.s, x, x.method, func(srv any, st grpc.ServerStream) error {
-		if err := x.readBody(); err != nil {
+func (gc *gatewayCall) stream(handler grpc.StreamHandler) {
+	err := gc.s.callStream(gc.s, gc, gc.method, func(srv any, st grpc.ServerStream) error {
+		if err := gc.readBody(); err != nil {
 			return err
 		}
 		return handler(srv, st)
 	})
 	if err != nil {
-		x.fail(streamError, err)
+		gc.fail(streamError, err)
 	}
 }
 
 // readBody reads all requests, after the gate has admitted the caller.
-func (x *exchange) readBody() error {
+func (gc *gatewayCall) readBody() error {
 	limit := int64(2 * maxMessage) // values are in base64
-	if slices.Contains(openMethods, x.method) {
+	if slices.Contains(publicMethods, gc.method) {
 		limit = maxHeader
 	}
-	if n := x.r.ContentLength; n >= 0 {
+	if n := gc.r.ContentLength; n >= 0 {
 		limit = min(limit, n)
 	}
-	if x.hold.Resize(int(limit)) != nil {
+	if gc.hold.Resize(int(limit)) != nil {
 		return rpctypes.ErrGRPCRequestTooManyRequests
 	}
-	control := http.NewResponseController(x.w)
+	control := http.NewResponseController(gc.w)
 	extend := func() { control.SetReadDeadline(time.Now().Add(requestTimeout)) }
 	extend()
-	body, err := io.ReadAll(io.LimitReader(transfer.NewReader(x.r.Body, extend), limit+1))
+	body, err := io.ReadAll(io.LimitReader(transfer.NewReader(gc.r.Body, extend), limit+1))
 	if err != nil {
 		return rpctypes.ErrGRPCTimeout // the client has stalled or left
 	}
@@ -238,18 +238,18 @@ func (x *exchange) readBody() error {
 		return rpctypes.ErrGRPCTooManyOps
 	}
 	// The body, the decoder's buffer, a raw message and its fields have about the same size.
-	if x.hold.Resize(4*len(body)+elements*elementBytes) != nil {
+	if gc.hold.Resize(4*len(body)+elements*elementBytes) != nil {
 		return rpctypes.ErrGRPCRequestTooManyRequests
 	}
-	x.in = json.NewDecoder(bytes.NewReader(body))
+	gc.in = json.NewDecoder(bytes.NewReader(body))
 	return nil
 }
 
-func (x *exchange) Context() context.Context { return x.ctx }
+func (gc *gatewayCall) Context() context.Context { return gc.ctx }
 
-func (x *exchange) RecvMsg(m any) error {
+func (gc *gatewayCall) RecvMsg(m any) error {
 	var raw json.RawMessage
-	err := x.in.Decode(&raw)
+	err := gc.in.Decode(&raw)
 	if err == nil {
 		err = protojson.UnmarshalOptions{DiscardUnknown: true, RecursionLimit: frame.MaxDepth}.Unmarshal(raw, m.(proto.Message))
 	}
@@ -259,19 +259,19 @@ func (x *exchange) RecvMsg(m any) error {
 	return err
 }
 
-func (x *exchange) SendMsg(m any) error {
-	return x.write(streamResult, m)
+func (gc *gatewayCall) SendMsg(m any) error {
+	return gc.write(streamResult, m)
 }
 
 // write writes m in an envelope.
-func (x *exchange) write(e envelope, m any) error {
+func (gc *gatewayCall) write(e envelope, m any) error {
 	size := proto.Size(m.(proto.Message))
-	if err := x.room.Await(x.ctx, size); err != nil {
+	if err := gc.room.Await(gc.ctx, size); err != nil {
 		return err
 	}
-	x.sent = true
-	return x.room.WriteJSON(x.client, func() error {
-		w := bufio.NewWriterSize(x.client, min(4*size+256, largeJSON))
+	gc.sent = true
+	return gc.room.WriteJSON(gc.client, func() error {
+		w := bufio.NewWriterSize(gc.client, min(4*size+256, largeJSON))
 		w.WriteString(e.before)
 		if err := writeJSON(w, m.(proto.Message)); err != nil {
 			return err
@@ -280,17 +280,17 @@ func (x *exchange) write(e envelope, m any) error {
 		if err := w.Flush(); err != nil || e == noEnvelope {
 			return err
 		}
-		return x.client.Flush()
+		return gc.client.Flush()
 	})
 }
 
 // fail writes an error in an envelope. It has the fields of all versions of etcd's gateway,
 // because clients still read the old ones. APISIX needs http_code and http_status.
-func (x *exchange) fail(e envelope, err error) {
+func (gc *gatewayCall) fail(e envelope, err error) {
 	s := status.Convert(err)
 	httpCode := cmp.Or(httpStatus[s.Code()], http.StatusInternalServerError)
-	if !x.sent {
-		x.w.WriteHeader(httpCode)
+	if !gc.sent {
+		gc.w.WriteHeader(httpCode)
 	}
 	b, _ := json.Marshal(map[string]any{
 		"error":       s.Message(),
@@ -300,6 +300,6 @@ func (x *exchange) fail(e envelope, err error) {
 		"http_code":   httpCode,
 		"http_status": http.StatusText(httpCode),
 	})
-	x.sent = true
-	_, _ = x.client.Write(slices.Concat([]byte(e.before), b, []byte(e.after))) // the client is gone
+	gc.sent = true
+	_, _ = gc.client.Write(slices.Concat([]byte(e.before), b, []byte(e.after))) // the client is gone
 }

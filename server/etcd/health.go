@@ -76,7 +76,7 @@ func (s *Server) checkLocalRead(ctx context.Context) error {
 }
 
 func (s *Server) checkMajority(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, s.timers.outage)
+	ctx, cancel := context.WithTimeout(ctx, s.timers.minOutage)
 	defer cancel()
 	if _, err := s.db.Rev(ctx); err != nil {
 		return errors.New("RAFT NO LEADER")

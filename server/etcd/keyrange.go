@@ -115,9 +115,9 @@ func (r keyRange) split(prefix []byte) (inside []string, across [][]byte) {
 	return slices.Compact(inside), across
 }
 
-// gap returns a short stem of key, which is outside r, that no key of r has. It returns "" if
+// stemOutside returns a short stem of key, which is outside r, that no key of r has. It returns "" if
 // no such stem exists. r must not be single.
-func (r keyRange) gap(key []byte) string {
+func (r keyRange) stemOutside(key []byte) string {
 	bound := r.end
 	if bytes.Compare(key, r.key) < 0 {
 		bound = r.key

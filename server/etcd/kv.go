@@ -16,7 +16,7 @@ import (
 // Range implements the KV service. Like Put and DeleteRange, it is a transaction with one
 // operation.
 func (s *Server) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
-	res, err := s.single(ctx, &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}})
+	res, err := s.executeOp(ctx, &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}})
 	return res.GetResponseRange(), err
 }
 
@@ -25,19 +25,19 @@ func (s *Server) RangeStream(r *pb.RangeRequest, out pb.KV_RangeStreamServer) er
 	ctx := out.Context()
 	room := quota.ReservationOf(ctx)
 	get := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}}
-	all, err := s.execute(ctx, &pb.TxnRequest{Success: []*pb.RequestOp{get}}, true)
+	all, err := s.executeTxn(ctx, &pb.TxnRequest{Success: []*pb.RequestOp{get}}, true)
 	if err != nil {
 		return err
 	}
-	keys := room.Share(nil) // covers the keys until the last part has been read
+	keys := room.ToGrant(nil) // covers the keys until the last part has been read
 	defer keys.Release()
 	send := func(part *pb.RangeResponse) error {
-		keys.Hold()
-		room.Use(keys)
+		keys.Retain()
+		room.UseGrant(keys)
 		return out.Send(&pb.RangeStreamResponse{RangeResponse: part})
 	}
 	res := all.Responses[0].GetResponseRange()
-	for n := firstMessage(res.Kvs); n < len(res.Kvs); n = firstMessage(res.Kvs) {
+	for n := partsInFirstMessage(res.Kvs); n < len(res.Kvs); n = partsInFirstMessage(res.Kvs) {
 		if err := send(&pb.RangeResponse{Kvs: res.Kvs[:n]}); err != nil {
 			return err
 		}
@@ -46,8 +46,8 @@ func (s *Server) RangeStream(r *pb.RangeRequest, out pb.KV_RangeStreamServer) er
 	return send(res)
 }
 
-// firstMessage returns how many of the parts fit into one message, but at least one.
-func firstMessage[M proto.Message](parts []M) int {
+// partsInFirstMessage returns how many of the parts fit into one message, but at least one.
+func partsInFirstMessage[M proto.Message](parts []M) int {
 	size := 0
 	for i, m := range parts {
 		size += proto.Size(m)
@@ -60,17 +60,17 @@ func firstMessage[M proto.Message](parts []M) int {
 
 // Put implements the KV service.
 func (s *Server) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, error) {
-	res, err := s.single(ctx, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: r}})
+	res, err := s.executeOp(ctx, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: r}})
 	return res.GetResponsePut(), err
 }
 
 // DeleteRange implements the KV service.
 func (s *Server) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
-	res, err := s.single(ctx, &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: r}})
+	res, err := s.executeOp(ctx, &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: r}})
 	return res.GetResponseDeleteRange(), err
 }
 
-func (s *Server) single(ctx context.Context, op *pb.RequestOp) (*pb.ResponseOp, error) {
+func (s *Server) executeOp(ctx context.Context, op *pb.RequestOp) (*pb.ResponseOp, error) {
 	res, err := s.Txn(ctx, &pb.TxnRequest{Success: []*pb.RequestOp{op}})
 	if err != nil {
 		return nil, err
@@ -81,13 +81,13 @@ func (s *Server) single(ctx context.Context, op *pb.RequestOp) (*pb.ResponseOp, 
 // Compact implements the KV service. It frees nothing, and only makes older revisions
 // unavailable at the etcd ports.
 func (s *Server) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.CompactionResponse, error) {
-	rev, err := s.transact(ctx, latest, func(a *attempt) error {
-		oldest, err := a.compacted()
+	rev, err := s.transact(ctx, linearizable, func(a *attempt) error {
+		oldest, err := a.compactedRev()
 		switch {
 		case err != nil:
 			return err
-		case a.permit.WriteAll(allKeys) != nil:
-			return denied(a.permit.WriteAll(allKeys))
+		case a.permit.CheckWriteAll(allKeys) != nil:
+			return denied(a.permit.CheckWriteAll(allKeys))
 		case r.Revision > a.rev:
 			return rpctypes.ErrGRPCFutureRev
 		case r.Revision <= oldest:

@@ -40,36 +40,36 @@ func parseLease(value []byte) lease {
 
 func (l lease) duration() time.Duration { return time.Duration(l.ttl) * time.Second }
 
-// halfRevoked is the error of an attempt that has found the list of a lease without the
+// halfRevokedError is the error of an attempt that has found the list of a lease without the
 // lease. Its value is the id.
-type halfRevoked int64
+type halfRevokedError int64
 
-func (halfRevoked) Error() string { return "the lease is being revoked" }
+func (halfRevokedError) Error() string { return "the lease is being revoked" }
 
-// lease reads a lease that must exist. That becomes a condition, but its last keep-alive
+// readLease reads a lease that must exist. That becomes a condition, but its last keep-alive
 // does not.
-func (a *attempt) lease(id int64) (lease, *client.File, error) {
+func (a *attempt) readLease(id int64) (lease, *client.File, error) {
 	path := etcdfile.Lease(id)
 	f, err := a.fileAt(a.ctx, path, a.rev)
 	if err != nil {
 		return lease{}, nil, err
 	}
 	if f != nil {
-		if !slices.Contains(a.exist, path) {
-			a.exist = append(a.exist, path)
+		if !slices.Contains(a.requiredLeases, path) {
+			a.requiredLeases = append(a.requiredLeases, path)
 		}
 		return parseLease(f.Value), f, nil
 	}
-	list, err := a.leased(id, 1)
+	list, err := a.readLeaseList(id, 1)
 	if len(list) > 0 {
-		err = halfRevoked(id)
+		err = halfRevokedError(id)
 	}
 	return lease{}, nil, cmp.Or(err, rpctypes.ErrGRPCLeaseNotFound)
 }
 
-// leased returns up to limit files from the list of a lease, or all if limit is 0. Their
+// readLeaseList returns up to limit files from the list of a lease, or all if limit is 0. Their
 // values are the keys.
-func (a *attempt) leased(id int64, limit int) ([]client.File, error) {
+func (a *attempt) readLeaseList(id int64, limit int) ([]client.File, error) {
 	var list []client.File
 	var tooMuch error
 	err := a.eachFile(etcdfile.Leased(id)+"/*", a.rev, func(e *store.Event) bool {
@@ -86,7 +86,7 @@ func (a *attempt) leased(id int64, limit int) ([]client.File, error) {
 
 // useLease is like lease, for a caller that renews or revokes the lease.
 func (a *attempt) useLease(id int64) (lease, *client.File, error) {
-	l, f, err := a.lease(id)
+	l, f, err := a.readLease(id)
 	if err != nil {
 		return l, f, err
 	}
@@ -96,10 +96,10 @@ func (a *attempt) useLease(id int64) (lease, *client.File, error) {
 // mayUseLease returns an error unless the caller may write all keys of a lease. As in etcd,
 // its owner is no exception.
 func (a *attempt) mayUseLease(id int64) error {
-	if a.permit.Admin() == nil {
+	if a.permit.CheckAdmin() == nil {
 		return nil
 	}
-	if err := denied(a.permit.Session()); err != nil {
+	if err := denied(a.permit.CheckSession()); err != nil {
 		return err
 	}
 	var refusal error
@@ -126,10 +126,10 @@ func (a *attempt) mayWriteLeased(id int64, key []byte) error {
 // attach checks that a key may be put with the given lease. That doesn't affect the other keys
 // of the lease, so its owner is spared the cost of checking them.
 func (a *attempt) attach(id int64) error {
-	if slices.Contains(a.exist, etcdfile.Lease(id)) {
+	if slices.Contains(a.requiredLeases, etcdfile.Lease(id)) {
 		return nil
 	}
-	l, _, err := a.lease(id)
+	l, _, err := a.readLease(id)
 	if err != nil || l.owner == a.permit.Identity() {
 		return err
 	}
@@ -147,10 +147,10 @@ func (s *Server) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 		id = rand.Int64()
 	}
 	plan := func(a *attempt) error {
-		if err := denied(a.permit.Session()); err != nil {
+		if err := denied(a.permit.CheckSession()); err != nil {
 			return err
 		}
-		if _, _, err := a.lease(id); err != rpctypes.ErrGRPCLeaseNotFound {
+		if _, _, err := a.readLease(id); err != rpctypes.ErrGRPCLeaseNotFound {
 			return cmp.Or(err, rpctypes.ErrGRPCLeaseExist)
 		}
 		if !s.timers.hasRoom(a.permit.Identity()) {
@@ -163,7 +163,7 @@ func (s *Server) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 	}
 	rev, err := s.transact(ctx, optimistic, plan)
 	if errors.Is(err, client.ErrIsDir) { // an earlier lease with this id still has keys
-		rev, err = s.transact(ctx, latest, plan)
+		rev, err = s.transact(ctx, linearizable, plan)
 	}
 	return &pb.LeaseGrantResponse{Header: s.header(rev), ID: id, TTL: ttl}, err
 }
@@ -171,7 +171,7 @@ func (s *Server) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 // LeaseKeepAlive implements the Lease service. It renews many leases at a time, and
 // responds in order.
 func (s *Server) LeaseKeepAlive(out pb.Lease_LeaseKeepAliveServer) error {
-	return relay(s, out, 0, func(st *stream[pb.LeaseKeepAliveResponse], requests <-chan *pb.LeaseKeepAliveRequest) {
+	return serveBidi(s, out, 0, func(st *stream[pb.LeaseKeepAliveResponse], requests <-chan *pb.LeaseKeepAliveRequest) {
 		var g errgroup.Group
 		g.SetLimit(maxParallel)
 		sent := make(chan struct{}) // closed when the previous response was sent
@@ -200,8 +200,8 @@ func (s *Server) LeaseKeepAlive(out pb.Lease_LeaseKeepAliveServer) error {
 
 // renew rewrites a lease. The response has no TTL if the lease does not exist.
 func (s *Server) renew(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse, error) {
-	if s.gate.Permit(ctx).Limit() > 0 { // the gate doesn't count keep-alives, but each is a write
-		if err := sleep.For(ctx, s.timers.pause(id)); err != nil {
+	if s.admission.Permit(ctx).Limit() > 0 { // the gate doesn't count keep-alives, but each is a write
+		if err := sleep.For(ctx, s.timers.untilNextRenewal(id)); err != nil {
 			return nil, err
 		}
 	}
@@ -225,13 +225,13 @@ func (s *Server) renew(ctx context.Context, id int64) (*pb.LeaseKeepAliveRespons
 // LeaseTimeToLive implements the Lease service.
 func (s *Server) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
 	var res *pb.LeaseTimeToLiveResponse
-	rev, err := s.transact(ctx, latest, func(a *attempt) error {
+	rev, err := s.transact(ctx, linearizable, func(a *attempt) error {
 		res = &pb.LeaseTimeToLiveResponse{ID: r.ID, TTL: -1}
-		l, f, err := a.lease(r.ID)
+		l, f, err := a.readLease(r.ID)
 		if err != nil {
 			return err
 		}
-		idle := int64(s.timers.idle(r.ID, f.Rev) / time.Second)
+		idle := int64(s.timers.sinceKeepAlive(r.ID, f.Rev) / time.Second)
 		res.TTL = max(l.ttl-1-idle, 0)
 		res.GrantedTTL = l.ttl
 		if r.Keys {
@@ -248,9 +248,9 @@ func (s *Server) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 
 // leasedKeys returns the keys that have a lease, if the caller may read all of them.
 func (a *attempt) leasedKeys(id int64) (keys [][]byte, err error) {
-	list, err := a.leased(id, 0)
+	list, err := a.readLeaseList(id, 0)
 	for _, f := range list {
-		kv, err := a.key(f.Value)
+		kv, err := a.readKey(f.Value)
 		if err != nil {
 			return nil, err
 		}
@@ -269,7 +269,7 @@ func (a *attempt) leasedKeys(id int64) (keys [][]byte, err error) {
 // their expiry. Only admins see the leases of other identities.
 func (s *Server) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb.LeaseLeasesResponse, error) {
 	var ends map[int64]time.Time
-	rev, err := s.transact(ctx, latest, func(a *attempt) error {
+	rev, err := s.transact(ctx, linearizable, func(a *attempt) error {
 		ends = map[int64]time.Time{}
 		all := map[int64]bool{}
 		for f, err := range s.db.Walk(ctx, etcdfile.LeaseDir+"*", client.AtRev(a.rev)) {
@@ -283,13 +283,13 @@ func (s *Server) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb
 				ends = nil
 				return err
 			}
-			if id != 0 && (a.permit.Admin() == nil || l.owner == a.permit.Identity()) {
+			if id != 0 && (a.permit.CheckAdmin() == nil || l.owner == a.permit.Identity()) {
 				ends[id] = f.Time.Add(l.duration())
 			}
 		}
-		lists, err := s.lists(ctx, a.rev)
+		lists, err := s.leasesWithLists(ctx, a.rev)
 		if i := slices.IndexFunc(lists, func(id int64) bool { return !all[id] }); i >= 0 {
-			return halfRevoked(lists[i])
+			return halfRevokedError(lists[i])
 		}
 		return err
 	})
@@ -300,8 +300,8 @@ func (s *Server) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb
 	return res, err
 }
 
-// lists returns the leases that have a list of keys at rev.
-func (s *Server) lists(ctx context.Context, rev int64) (ids []int64, err error) {
+// leasesWithLists returns the leases that have a list of keys at rev.
+func (s *Server) leasesWithLists(ctx context.Context, rev int64) (ids []int64, err error) {
 	for f, err := range s.db.Walk(ctx, etcdfile.LeasedDir+"*/*", client.AtRev(rev), client.NoValues()) {
 		if err != nil {
 			return nil, err

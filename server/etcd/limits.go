@@ -80,9 +80,9 @@ const (
 	// sendTimeout is the time after which a stream or response that the client does not
 	// read is ended. Clients resume their watches.
 	sendTimeout = 30 * time.Second
-	// farewellTimeout is the time for which a stream of watches may delay the stop of the server,
+	// watchHandoverTimeout is the time for which a stream of watches may delay the stop of the server,
 	// to prepare them for another node.
-	farewellTimeout = 250 * time.Millisecond
+	watchHandoverTimeout = 250 * time.Millisecond
 	// idleTimeout is the time after which an idle HTTP connection is closed.
 	idleTimeout = 2 * time.Minute
 	// maxHeader is the size of a request's headers, and of the body of a request that
@@ -104,8 +104,8 @@ const (
 	// outageAfter is the number of election timeouts without a majority that counts as an
 	// outage.
 	outageAfter = 2
-	// helpAfter is the time after which a server completes another one's revocation.
-	helpAfter = time.Second
+	// takeOverAfter is the time after which a server completes another one's revocation.
+	takeOverAfter = time.Second
 	// renewalPause is the time between two keep-alives of a lease, if the caller has a rate
 	// limit. An earlier one waits.
 	renewalPause = 100 * time.Millisecond
@@ -117,21 +117,23 @@ const (
 	maxGlobKey = 1000
 )
 
-// usage counts a resource for each identity. Its owner guards it.
-type usage struct {
+// identityUsage counts a resource for each identity. Its owner guards it.
+type identityUsage struct {
 	limit, total int
 	of           map[string]int
 }
 
-func newUsage(limit int) usage { return usage{limit: limit, of: map[string]int{}} }
+func newIdentityUsage(limit int) identityUsage {
+	return identityUsage{limit: limit, of: map[string]int{}}
+}
 
 // hasRoom reports whether identity may use one more. Callers without an identity have
 // no share of their own.
-func (u *usage) hasRoom(identity string) bool {
+func (u *identityUsage) hasRoom(identity string) bool {
 	return u.total < u.limit && (identity == "" || u.of[identity] < u.limit/2)
 }
 
-func (u *usage) add(identity string, n int) {
+func (u *identityUsage) add(identity string, n int) {
 	u.total += n
 	u.of[identity] += n
 	if u.of[identity] == 0 {

@@ -3,7 +3,7 @@ package etcd
 import "testing"
 
 func TestUsage(t *testing.T) {
-	u := newUsage(4)
+	u := newIdentityUsage(4)
 	u.add("ann", 2)
 	if u.hasRoom("ann") || !u.hasRoom("bob") {
 		t.Error("an identity must get half, and no more")

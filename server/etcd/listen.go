@@ -25,7 +25,7 @@ const (
 )
 
 // accept passes each connection to its branch, until the listener is closed.
-func (s *Server) accept(forGRPC, forHTTP *branch) {
+func (s *Server) accept(forGRPC, forHTTP *muxListener) {
 	var conns atomic.Int64
 	for {
 		raw, err := s.cfg.Listener.Accept()
@@ -38,7 +38,7 @@ func (s *Server) accept(forGRPC, forHTTP *branch) {
 			}
 			continue
 		}
-		c := &conn{Conn: raw, closed: sync.OnceFunc(func() { conns.Add(-1) })}
+		c := &conn{Conn: raw, onClose: sync.OnceFunc(func() { conns.Add(-1) })}
 		open := conns.Add(1)
 		if open > maxConns {
 			c.Close()
@@ -68,7 +68,7 @@ func (s *Server) handshake(c *conn) (isGRPC bool, err error) {
 	release := context.AfterFunc(s.serving, func() { raw.Close() })
 	defer release()
 	raw.SetDeadline(time.Now().Add(s.limits.HandshakeTimeout))
-	c.secure, err = c.begins(tlsHandshake)
+	c.secure, err = c.beginsWith(tlsHandshake)
 	if err != nil {
 		return false, err
 	}
@@ -80,7 +80,7 @@ func (s *Server) handshake(c *conn) (isGRPC bool, err error) {
 		}
 	}
 	c.info = s.cfg.Identify(raw.RemoteAddr(), state)
-	isGRPC, err = c.begins(http2Preface)
+	isGRPC, err = c.beginsWith(http2Preface)
 	raw.SetDeadline(time.Time{})
 	return isGRPC, err
 }
@@ -92,7 +92,7 @@ func (s *Server) startTLS(c *conn) (*tls.ConnectionState, error) {
 	}
 	config := s.cfg.TLS.Clone()
 	config.NextProtos = []string{"http/1.1", "h2"}
-	t := tls.Server(&conn{Conn: c.Conn, r: c.r, closed: func() {}}, config)
+	t := tls.Server(&conn{Conn: c.Conn, r: c.r, onClose: func() {}}, config)
 	if err := t.Handshake(); err != nil {
 		return nil, err
 	}
@@ -104,14 +104,14 @@ func (s *Server) startTLS(c *conn) (*tls.ConnectionState, error) {
 // conn is a connection to the port.
 type conn struct {
 	net.Conn
-	r      *bufio.Reader // has the bytes that begins has read
-	closed func()
-	info   credentials.AuthInfo
-	secure bool
+	r       *bufio.Reader // has the bytes that begins has read
+	onClose func()
+	info    credentials.AuthInfo
+	secure  bool
 }
 
-// begins reports whether the next bytes are prefix.
-func (c *conn) begins(prefix string) (bool, error) {
+// beginsWith reports whether the next bytes are prefix.
+func (c *conn) beginsWith(prefix string) (bool, error) {
 	if c.r == nil {
 		c.r = bufio.NewReaderSize(c.Conn, len(prefix))
 	}
@@ -125,7 +125,7 @@ func (c *conn) Read(b []byte) (int, error) { return c.r.Read(b) }
 func (c *conn) NetConn() net.Conn { return c.Conn }
 
 func (c *conn) Close() error {
-	c.closed()
+	c.onClose()
 	return c.Conn.Close()
 }
 
@@ -143,49 +143,49 @@ func usesTLS(ctx context.Context) bool {
 	return p.LocalAddr.(localAddr).secure
 }
 
-// identified is the credentials of gRPC for connections whose handshake is complete.
-type identified struct {
+// passthroughCredentials is the credentials of gRPC for connections whose handshake is complete.
+type passthroughCredentials struct {
 	credentials.TransportCredentials
 }
 
-func (identified) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (passthroughCredentials) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return c, c.(*conn).info, nil
 }
 
-func (i identified) Clone() credentials.TransportCredentials { return i }
+func (pc passthroughCredentials) Clone() credentials.TransportCredentials { return pc }
 
-// branch is a listener that gets its connections from accept.
-type branch struct {
+// muxListener is a listener that gets its connections from accept.
+type muxListener struct {
 	addr  net.Addr
 	conns chan net.Conn
 	done  chan struct{}
 	once  sync.Once
 }
 
-func newBranch(lis net.Listener) *branch {
-	return &branch{addr: lis.Addr(), conns: make(chan net.Conn), done: make(chan struct{})}
+func newMuxListener(lis net.Listener) *muxListener {
+	return &muxListener{addr: lis.Addr(), conns: make(chan net.Conn), done: make(chan struct{})}
 }
 
-func (b *branch) add(c net.Conn) {
+func (l *muxListener) add(c net.Conn) {
 	select {
-	case b.conns <- c:
-	case <-b.done:
+	case l.conns <- c:
+	case <-l.done:
 		c.Close()
 	}
 }
 
-func (b *branch) Accept() (net.Conn, error) {
+func (l *muxListener) Accept() (net.Conn, error) {
 	select {
-	case c := <-b.conns:
+	case c := <-l.conns:
 		return c, nil
-	case <-b.done:
+	case <-l.done:
 		return nil, net.ErrClosed
 	}
 }
 
-func (b *branch) Addr() net.Addr { return b.addr }
+func (l *muxListener) Addr() net.Addr { return l.addr }
 
-func (b *branch) Close() error {
-	b.once.Do(func() { close(b.done) })
+func (l *muxListener) Close() error {
+	l.once.Do(func() { close(l.done) })
 	return nil
 }

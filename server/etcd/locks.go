@@ -34,8 +34,8 @@ func (s *Server) Unlock(ctx context.Context, r *v3lockpb.UnlockRequest) (*v3lock
 	return &v3lockpb.UnlockResponse{Header: res.GetHeader()}, err
 }
 
-// candidates returns the request for the first keys of an election in the order of creation.
-func candidates(name []byte, order pb.RangeRequest_SortOrder, limit int64) *pb.RangeRequest {
+// candidateRange returns the request for the first keys of an election in the order of creation.
+func candidateRange(name []byte, order pb.RangeRequest_SortOrder, limit int64) *pb.RangeRequest {
 	return &pb.RangeRequest{
 		Key:        fmt.Appendf(nil, "%s/", name),
 		RangeEnd:   fmt.Appendf(nil, "%s0", name),
@@ -100,7 +100,7 @@ func (s *Server) Resign(ctx context.Context, r *v3electionpb.ResignRequest) (*v3
 
 // Leader returns the oldest key of an election.
 func (s *Server) Leader(ctx context.Context, r *v3electionpb.LeaderRequest) (*v3electionpb.LeaderResponse, error) {
-	res, err := s.Range(ctx, candidates(r.Name, pb.RangeRequest_ASCEND, 1))
+	res, err := s.Range(ctx, candidateRange(r.Name, pb.RangeRequest_ASCEND, 1))
 	if err != nil {
 		return nil, err
 	}
@@ -114,12 +114,12 @@ func (s *Server) Leader(ctx context.Context, r *v3electionpb.LeaderRequest) (*v3
 func (s *Server) Observe(r *v3electionpb.LeaderRequest, st v3electionpb.Election_ObserveServer) error {
 	ctx, cancel := s.whileServing(quota.WithReservation(st.Context(), nil)) // keep no memory while waiting
 	defer cancel()
-	identity := s.gate.Permit(ctx).Identity()
+	identity := s.admission.Permit(ctx).Identity()
 	if err := s.reserveWatch(identity); err != nil {
 		return err
 	}
 	defer s.releaseWatch(identity)
-	query := candidates(r.Name, pb.RangeRequest_ASCEND, 1)
+	query := candidateRange(r.Name, pb.RangeRequest_ASCEND, 1)
 	var sent int64 // the rev of the last value that was sent
 	for {
 		res, err := s.Range(ctx, query)

@@ -15,18 +15,18 @@ import (
 // has had a confirmation meanwhile, it also revokes the leases that have expired.
 func (s *Server) followNode(ctx context.Context) {
 	revocations := semaphore.NewWeighted(maxParallel)
-	confirmed := s.cfg.Fresh.Confirmed()
+	confirmed := s.cfg.Fresh.ConfirmedAt()
 	for sleep.For(ctx, probeEvery) == nil {
 		if s.checkQuarantine() != nil {
 			continue
 		}
 		s.term.Store(s.cfg.Raft().Term)
-		if latest := s.cfg.Fresh.Confirmed(); !latest.Equal(confirmed) {
+		if latest := s.cfg.Fresh.ConfirmedAt(); !latest.Equal(confirmed) {
 			confirmed = latest
 			s.expireLeases(ctx, revocations)
 		}
-		if s.timers.any() { // the pause of an idle node would look like an outage
-			s.cfg.Fresh.Hurry()
+		if s.timers.hasAny() { // the pause of an idle node would look like an outage
+			s.cfg.Fresh.ConfirmSoon()
 		}
 	}
 }
@@ -55,5 +55,5 @@ func requiresLeader(ctx context.Context) bool {
 }
 
 func (s *Server) lacksLeader() bool {
-	return s.cfg.Fresh.Wait() > noLeaderAfter*s.cfg.ElectionTimeout || s.checkQuarantine() != nil
+	return s.cfg.Fresh.PendingFor() > noLeaderAfter*s.cfg.ElectionTimeout || s.checkQuarantine() != nil
 }

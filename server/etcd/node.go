@@ -17,7 +17,7 @@ import (
 
 // This file reads the node's state inside the process. Its errors are those of package client.
 
-// Node is the part of server.Local that the port uses.
+// Node is the part of server.InProcessAPI that the port uses.
 type Node interface {
 	Sync(ctx context.Context) *doozerpb.Error
 	Commit(ctx context.Context, permit access.Permit, cmd *store.Command) (int64, *doozerpb.Error)
@@ -30,9 +30,9 @@ func nodeError(e *doozerpb.Error) error {
 	case doozerpb.Code_OK:
 		return nil
 	case doozerpb.Code_REV_MISMATCH, doozerpb.Code_NOENT:
-		return &conflict{path: e.Path}
+		return &conflictError{path: e.Path}
 	case doozerpb.Code_OVERLOADED:
-		return overloaded(time.Duration(e.RetryMs) * time.Millisecond)
+		return overloadedError(time.Duration(e.RetryMs) * time.Millisecond)
 	case doozerpb.Code_ISDIR:
 		return fmt.Errorf("%s: %w", e.Path, client.ErrIsDir)
 	case doozerpb.Code_NOTDIR:
@@ -77,16 +77,16 @@ func storeError(err *store.Error) error {
 // allKeys matches the files of all keys.
 var allKeys, _ = store.CompileGlob(etcdfile.KeyDir + "**")
 
-// position describes the node's state at one moment.
-type position struct {
+// storeSummary describes the node's state at one moment.
+type storeSummary struct {
 	rev             int64
 	fileCount, size int64 // of the whole store
 }
 
-func (s *Server) currentPosition() (position, error) {
-	var p position
+func (s *Server) currentSummary() (storeSummary, error) {
+	var p storeSummary
 	err := s.view(func(st *store.Store) *store.Error {
-		p = position{rev: st.Rev(), fileCount: st.Files(), size: st.Size()}
+		p = storeSummary{rev: st.Rev(), fileCount: st.Files(), size: st.Size()}
 		return nil
 	})
 	return p, err

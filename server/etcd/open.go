@@ -18,14 +18,14 @@ func (s *Server) openWhenCaughtUp() {
 			return
 		}
 	}
-	s.open()
+	s.markOpen()
 }
 
 // openWhenLeaderless opens the port when the node has data, but no leader to catch up with.
 func (s *Server) openWhenLeaderless() {
 	for !s.isOpen() && sleep.For(s.serving, probeEvery) == nil {
 		if s.cfg.Raft().Age >= leaderlessAfter*s.cfg.ElectionTimeout && s.cfg.HasData() {
-			s.open()
+			s.markOpen()
 		}
 	}
 }

@@ -30,9 +30,9 @@ func (t *txn) get(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	res := &pb.RangeResponse{Header: t.opHeader()}
 	earlier := t.changes
 	t.filled = append(t.filled, res)
-	t.later = append(t.later, func() error {
+	t.completions = append(t.completions, func() error {
 		if r.Revision <= 0 {
-			return t.fill(res, r, t.before, earlier)
+			return t.fill(res, r, t.revBefore, earlier)
 		}
 		err := t.fill(res, r, r.Revision, nil)
 		if errors.Is(err, client.ErrTooLate) {
@@ -47,7 +47,7 @@ func (t *txn) get(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 func (t *txn) fill(res *pb.RangeResponse, r *pb.RangeRequest, rev int64, changes []change) error {
 	keys := keyRange{r.Key, r.RangeEnd}
 	changed := changesIn(keys, changes)
-	p := newPage(t.attempt, r)
+	p := newRangePage(t.attempt, r)
 	var err error
 	switch {
 	case len(changed) == 0 && keys.single():
@@ -68,7 +68,7 @@ func (t *txn) fill(res *pb.RangeResponse, r *pb.RangeRequest, rev int64, changes
 		return err
 	}
 	for key := range changed {
-		if err := p.addKey([]byte(key), t.after); err != nil {
+		if err := p.addKey([]byte(key), t.revAfter); err != nil {
 			return err
 		}
 	}
@@ -94,9 +94,9 @@ const (
 	descending direction = -1
 )
 
-// page collects the response to a RangeRequest from keys that arrive in any order. It counts
+// rangePage collects the response to a RangeRequest from keys that arrive in any order. It counts
 // all of them. If the order of keys decides which ones are returned, it keeps only those.
-type page struct {
+type rangePage struct {
 	a     *attempt
 	r     *pb.RangeRequest
 	count int64
@@ -108,8 +108,8 @@ type page struct {
 	cutoff    []byte // nil until there are enough keys
 }
 
-func newPage(a *attempt, r *pb.RangeRequest) *page {
-	p := &page{a: a, r: r, keep: math.MaxInt, direction: ascending}
+func newRangePage(a *attempt, r *pb.RangeRequest) *rangePage {
+	p := &rangePage{a: a, r: r, keep: math.MaxInt, direction: ascending}
 	byKey := r.SortTarget == pb.RangeRequest_KEY
 	if byKey && r.SortOrder == pb.RangeRequest_DESCEND {
 		p.direction = descending
@@ -123,10 +123,10 @@ func newPage(a *attempt, r *pb.RangeRequest) *page {
 }
 
 // compare compares two keys in the direction of p.
-func (p *page) compare(a, b []byte) int { return int(p.direction) * bytes.Compare(a, b) }
+func (p *rangePage) compare(a, b []byte) int { return int(p.direction) * bytes.Compare(a, b) }
 
 // addKey adds a key if it exists at rev.
-func (p *page) addKey(key []byte, rev int64) error {
+func (p *rangePage) addKey(key []byte, rev int64) error {
 	kv, err := p.a.keyAt(p.a.ctx, key, rev)
 	if kv == nil {
 		return err
@@ -136,7 +136,7 @@ func (p *page) addKey(key []byte, rev int64) error {
 }
 
 // addFirst adds the keys at rev until p is full, and only counts the others. p must be ascending.
-func (p *page) addFirst(keys keyRange, rev int64) error {
+func (p *rangePage) addFirst(keys keyRange, rev int64) error {
 	a := p.a
 	sc := scanner{keys: keys}
 	err := a.runScan(a.ctx, &sc, rev, func(key []byte, e *store.Event) error {
@@ -157,7 +157,7 @@ func (p *page) addFirst(keys keyRange, rev int64) error {
 }
 
 // addFile adds a key that a scan has found.
-func (p *page) addFile(key []byte, e *store.Event) error {
+func (p *rangePage) addFile(key []byte, e *store.Event) error {
 	p.count++
 	if p.r.CountOnly || p.cutoff != nil && p.compare(key, p.cutoff) > 0 {
 		return nil
@@ -166,7 +166,7 @@ func (p *page) addFile(key []byte, e *store.Event) error {
 }
 
 // offer makes kv a candidate for the response, if it passes the filters.
-func (p *page) offer(kv *mvccpb.KeyValue) error {
+func (p *rangePage) offer(kv *mvccpb.KeyValue) error {
 	r := p.r
 	passes := within(kv.ModRevision, r.MinModRevision, r.MaxModRevision) &&
 		within(kv.CreateRevision, r.MinCreateRevision, r.MaxCreateRevision)
@@ -186,7 +186,7 @@ func within(n, low, high int64) bool {
 }
 
 // trim sorts the candidates by key, and drops those that don't matter.
-func (p *page) trim() {
+func (p *rangePage) trim() {
 	slices.SortFunc(p.kvs, func(a, b *mvccpb.KeyValue) int { return p.compare(a.Key, b.Key) })
 	if len(p.kvs) <= p.keep {
 		return
@@ -199,9 +199,9 @@ func (p *page) trim() {
 }
 
 // result applies the order and the limit of the request.
-func (p *page) result() (kvs []*mvccpb.KeyValue, more bool) {
+func (p *rangePage) result() (kvs []*mvccpb.KeyValue, more bool) {
 	p.trim()
-	compare := order(p.r.SortTarget)
+	compare := comparatorFor(p.r.SortTarget)
 	switch {
 	case p.r.SortTarget == pb.RangeRequest_KEY:
 	case p.r.SortOrder == pb.RangeRequest_DESCEND:
@@ -215,8 +215,8 @@ func (p *page) result() (kvs []*mvccpb.KeyValue, more bool) {
 	return p.kvs, false
 }
 
-// order returns the comparison for a sort target, or nil if the target is unknown.
-func order(target pb.RangeRequest_SortTarget) func(a, b *mvccpb.KeyValue) int {
+// comparatorFor returns the comparison for a sort target, or nil if the target is unknown.
+func comparatorFor(target pb.RangeRequest_SortTarget) func(a, b *mvccpb.KeyValue) int {
 	switch target {
 	case pb.RangeRequest_KEY:
 		return byKey

@@ -14,7 +14,7 @@ import (
 func (s *Server) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
 	var who string
 	_, err := s.transact(ctx, optimistic, func(a *attempt) error {
-		who = a.permit.Who()
+		who = a.permit.Author()
 		a.ops = append(a.ops, client.DelOp(etcdfile.Lease(r.ID)))
 		_, _, err := a.useLease(r.ID)
 		return err
@@ -32,16 +32,16 @@ func (s *Server) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb
 }
 
 // leaseEnd returns the origin of the changes with which this node ends a lease.
-func (s *Server) leaseEnd(id int64, how string) origin {
-	return origin{author: s.author(), message: etcdfile.LeaseEnd + etcdfile.LeaseName(id) + " " + how}
+func (s *Server) leaseEnd(id int64, how string) attribution {
+	return attribution{author: s.author(), message: etcdfile.LeaseEnd + etcdfile.LeaseName(id) + " " + how}
 }
 
 // finishRevocation deletes the keys and the list of a lease that no longer exists. It does
 // that at one rev if they fit into a transaction.
-func (s *Server) finishRevocation(ctx context.Context, id int64, end origin) (rev int64, err error) {
+func (s *Server) finishRevocation(ctx context.Context, id int64, end attribution) (rev int64, err error) {
 	for more := true; more && err == nil; {
-		rev, err = s.transact(ctx, latest, func(a *attempt) (err error) {
-			a.origin = &end
+		rev, err = s.transact(ctx, linearizable, func(a *attempt) (err error) {
+			a.attribution = &end
 			more, err = a.deleteLeased(id)
 			return err
 		})
@@ -52,17 +52,17 @@ func (s *Server) finishRevocation(ctx context.Context, id int64, end origin) (re
 // deleteLeased plans the deletion of as many keys of a lease as fit into one commit. It reports
 // whether more remain.
 func (a *attempt) deleteLeased(id int64) (more bool, err error) {
-	again, err := a.file(etcdfile.Lease(id))
+	again, err := a.readFile(etcdfile.Lease(id))
 	if again != nil || err != nil {
 		return false, err // the id was granted again, so the revocation is complete
 	}
 	limit := store.MaxTxnParts / 2
-	list, err := a.leased(id, limit+1)
+	list, err := a.readLeaseList(id, limit+1)
 	if err != nil {
 		return false, err
 	}
 	// These sizes are at least those of store.Command.Size.
-	perPart := 16 + len(a.origin.author) + len(a.origin.message)
+	perPart := 16 + len(a.attribution.author) + len(a.attribution.message)
 	size := store.MaxPath + perPart
 	for i, entry := range list {
 		path := etcdfile.Path(entry.Value)
@@ -78,7 +78,7 @@ func (a *attempt) deleteLeased(id int64) (more bool, err error) {
 		a.ops = append(a.ops, client.DelOp(entry.Path))
 		if keyValue(entry.Value, f).GetLease() == id {
 			a.files[path] = f
-			a.write(change{key: entry.Value, del: true})
+			a.planWrite(change{key: entry.Value, del: true})
 		} else {
 			a.files[entry.Path] = &entry // it is outdated, unless a new lease with this id writes it
 		}

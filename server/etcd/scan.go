@@ -80,7 +80,7 @@ func (sc *scanner) step(st *store.Store) (err *store.Error) {
 		}
 		key := buf[len(sc.buf):]
 		if !sc.keys.has(key) {
-			gap = sc.keys.gap(key)
+			gap = sc.keys.stemOutside(key)
 			return gap == ""
 		}
 		sc.buf = buf

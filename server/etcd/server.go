@@ -31,8 +31,8 @@ import (
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
 	"github.com/doozer-store/doozer/internal/etcdapi/v3electionpb"
 	"github.com/doozer-store/doozer/internal/etcdapi/v3lockpb"
+	"github.com/doozer-store/doozer/server/admission"
 	"github.com/doozer-store/doozer/server/freshness"
-	"github.com/doozer-store/doozer/server/gate"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/server/wire"
@@ -47,9 +47,9 @@ type Config struct {
 	TLS *tls.Config
 	// Identify returns what a connection has proved, for Gate. state is nil without TLS.
 	Identify func(remote net.Addr, state *tls.ConnectionState) credentials.AuthInfo
-	// Gate is that of the node's client port.
-	Gate   *gate.Gate
-	Limits quota.Limits
+	// Admission is that of the node's client port.
+	Admission *admission.Controller
+	Limits    quota.Limits
 	// Store is a client with all rights that uses only this node.
 	Store *client.Client
 	// Name is the name of the node. The port reads keys from State, and writes them through Node.
@@ -79,19 +79,19 @@ type Server struct {
 	v3lockpb.UnimplementedLockServer
 	v3electionpb.UnimplementedElectionServer
 
-	cfg    Config
-	db     *client.Client
-	gate   *gate.Gate
-	limits quota.Limits
-	grpc   *grpc.Server
-	http   *http.Server
+	cfg       Config
+	db        *client.Client
+	admission *admission.Controller
+	limits    quota.Limits
+	grpc      *grpc.Server
+	http      *http.Server
 
 	serving context.Context // done when the server begins to stop
 	stop    context.CancelFunc
 	wg      sync.WaitGroup // all goroutines, and the connections of http
 
-	opened context.Context // done when the port begins to serve calls; see open.go
-	open   context.CancelFunc
+	opened   context.Context // done when the port begins to serve calls; see open.go
+	markOpen context.CancelFunc
 
 	// The ids and the term for headers.
 	node          uint64
@@ -99,10 +99,10 @@ type Server struct {
 
 	scans  *semaphore.Weighted
 	counts recentCounts
-	timers timers
+	timers leaseTimers
 
 	watchMu    sync.Mutex // guards watchUsage
-	watchUsage usage
+	watchUsage identityUsage
 
 	requests   *prometheus.CounterVec
 	watchGauge prometheus.Gauge
@@ -121,9 +121,9 @@ var services = []*grpc.ServiceDesc{
 	&v3electionpb.Election_ServiceDesc,
 }
 
-// openMethods need no credentials. Probes have none, and clients such as Patroni look for the
+// publicMethods need no credentials. Probes have none, and clients such as Patroni look for the
 // members before they authenticate.
-var openMethods = []string{
+var publicMethods = []string{
 	pb.Auth_Authenticate_FullMethodName,
 	pb.Auth_AuthStatus_FullMethodName,
 	pb.Cluster_MemberList_FullMethodName,
@@ -144,32 +144,32 @@ func Start(cfg Config) *Server {
 	s := &Server{
 		cfg:        cfg,
 		db:         cfg.Store,
-		gate:       cfg.Gate.Guest(openMethods...),
+		admission:  cfg.Admission.ForOtherPort(publicMethods...),
 		limits:     cfg.Limits.OrDefault(),
 		scans:      semaphore.NewWeighted(maxScans),
-		watchUsage: newUsage(maxWatches),
-		timers: timers{
-			outage:  outageAfter * cfg.ElectionTimeout,
-			usage:   newUsage(maxLeases),
-			contact: time.Now(),
+		watchUsage: newIdentityUsage(maxWatches),
+		timers: leaseTimers{
+			minOutage:  outageAfter * cfg.ElectionTimeout,
+			usage:      newIdentityUsage(maxLeases),
+			lastQuorum: time.Now(),
 		},
 	}
-	s.gate.Exempt(exemptMethods...)
+	s.admission.Exempt(exemptMethods...)
 	s.serving, s.stop = context.WithCancel(context.Background())
-	s.opened, s.open = context.WithCancel(context.Background())
+	s.opened, s.markOpen = context.WithCancel(context.Background())
 	s.registerMetrics()
 	raft := cfg.Raft()
 	s.node = raft.ID
 	s.term.Store(raft.Term)
 	s.grpc = grpc.NewServer(s.grpcOptions()...)
-	registrar := s.gate.Registrar(s.grpc)
+	registrar := s.admission.Registrar(s.grpc)
 	for _, service := range services {
 		registrar.RegisterService(service, s)
 	}
 	healthpb.RegisterHealthServer(registrar, newHealthService(s.serving))
 	s.http = s.newGateway()
-	forGRPC := newBranch(cfg.Listener)
-	forHTTP := newBranch(cfg.Listener)
+	forGRPC := newMuxListener(cfg.Listener)
+	forHTTP := newMuxListener(cfg.Listener)
 	s.wg.Go(func() { s.accept(forGRPC, forHTTP) })
 	s.wg.Go(func() { _ = s.grpc.Serve(forGRPC) }) // a branch fails only when it is closed
 	s.wg.Go(func() { _ = s.http.Serve(forHTTP) })
@@ -203,8 +203,8 @@ func (s *Server) registerMetrics() {
 // grpcOptions returns options that bound callers as at the client port.
 func (s *Server) grpcOptions() []grpc.ServerOption {
 	l := &s.limits
-	return append(s.gate.MessageOptions(),
-		grpc.Creds(s.gate.Credentials(identified{insecure.NewCredentials()})),
+	return append(s.admission.MessageOptions(),
+		grpc.Creds(s.admission.Credentials(passthroughCredentials{insecure.NewCredentials()})),
 		grpc.ForceServerCodecV2(wire.NewCodec()),
 		grpc.InTapHandle(s.tap),
 		grpc.UnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
@@ -249,7 +249,7 @@ func (s *Server) tap(ctx context.Context, info *tap.Info) (context.Context, erro
 		md.Set("authorization", bearer(tokens[0]))
 		ctx = metadata.NewIncomingContext(ctx, md)
 	}
-	ctx, err := s.gate.Tap(ctx, info)
+	ctx, err := s.admission.Tap(ctx, info)
 	if err != nil {
 		return nil, rpctypes.ErrGRPCUserEmpty
 	}
@@ -258,7 +258,7 @@ func (s *Server) tap(ctx context.Context, info *tap.Info) (context.Context, erro
 
 // bearer returns a token as the gate expects it. etcd's clients send it without a scheme.
 func bearer(token string) string {
-	return "Bearer " + cmp.Or(gate.Token(token), token)
+	return "Bearer " + cmp.Or(admission.Token(token), token)
 }
 
 // call runs a unary method, if the gate admits the caller.
@@ -275,7 +275,7 @@ func (s *Server) call(ctx context.Context, method string, run func(context.Conte
 	}
 	admitted := false
 	info := &grpc.UnaryServerInfo{FullMethod: method}
-	res, err := s.gate.Unary(limited, nil, info, func(ctx context.Context, _ any) (any, error) {
+	res, err := s.admission.Unary(limited, nil, info, func(ctx context.Context, _ any) (any, error) {
 		admitted = true
 		return run(ctx)
 	})
@@ -306,7 +306,7 @@ func (s *Server) callStream(srv any, st grpc.ServerStream, method string, run gr
 	}
 	admitted := false
 	info := &grpc.StreamServerInfo{FullMethod: method}
-	err := s.gate.Stream(srv, st, info, func(srv any, st grpc.ServerStream) error {
+	err := s.admission.Stream(srv, st, info, func(srv any, st grpc.ServerStream) error {
 		admitted = true
 		return run(srv, st)
 	})
@@ -328,7 +328,7 @@ func (s *Server) convertRefusal(ctx context.Context, err error) error {
 		return rpctypes.ErrGRPCTimeout
 	case len(metadata.ValueFromIncomingContext(ctx, "authorization")) > 0:
 		return rpctypes.ErrGRPCInvalidAuthToken // clients authenticate again
-	case s.gate.Caller(ctx).Shows():
+	case s.admission.Caller(ctx).HasCredentials():
 		return rpctypes.ErrGRPCPermissionDenied
 	}
 	return rpctypes.ErrGRPCUserEmpty

@@ -16,7 +16,7 @@ import (
 	"github.com/doozer-store/doozer/internal/format/etcdfile"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
-	"github.com/doozer-store/doozer/server/gate"
+	"github.com/doozer-store/doozer/server/admission"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/server/wire"
@@ -47,10 +47,10 @@ func newSteppedNode(t *testing.T) *steppedNode {
 	n := &steppedNode{Machine: m, t: t}
 	limits := quota.Limits{}.OrDefault()
 	n.port = &Server{
-		cfg:    Config{State: m, Node: n},
-		gate:   gate.New(gate.Config{Machine: m, Limits: &limits, Shares: quota.NewShares(&limits, nil, nil)}),
-		limits: limits,
-		scans:  semaphore.NewWeighted(1),
+		cfg:       Config{State: m, Node: n},
+		admission: admission.New(admission.Config{Machine: m, Limits: &limits, Shares: quota.NewShares(&limits, nil, nil)}),
+		limits:    limits,
+		scans:     semaphore.NewWeighted(1),
 	}
 	n.set(store.System, store.LevelFile, "4")
 	return n
@@ -178,9 +178,9 @@ func TestCommitNeedsCurrentRules(t *testing.T) {
 	token := "token " + access.HashToken("secret") + "\n"
 	n.set(store.System, access.Dir+"/ann", token+"write /etcd/**\n")
 	a := n.planDelete()
-	a.permit = n.Permit(access.NewCaller("", access.Shown{}, "secret"))
+	a.permit = n.Permit(access.NewCaller("", access.ProvenCredentials{}, "secret"))
 	n.set(store.System, access.Dir+"/ann", token+"read /etcd/**\n")
-	if _, err := a.commit(); err != overloaded(0) {
+	if _, err := a.commit(); err != overloadedError(0) {
 		t.Errorf("a commit with a withdrawn right: %v, want another attempt", err)
 	}
 }

@@ -16,11 +16,11 @@ import (
 type stream[Res any] struct {
 	ctx  context.Context
 	fail context.CancelCauseFunc // ends the call with an error
-	out  chan outgoing[Res]
+	out  chan queuedResponse[Res]
 }
 
-// outgoing is a response on its way to the handler's goroutine. If res is nil, nothing is sent.
-type outgoing[Res any] struct {
+// queuedResponse is a response on its way to the handler's goroutine. If res is nil, nothing is sent.
+type queuedResponse[Res any] struct {
 	res   *Res
 	grant *quota.Grant // covers the memory of res; may be nil
 }
@@ -38,9 +38,9 @@ func (st *stream[Res]) sendWith(res *Res, grant *quota.Grant) {
 	if st.ctx.Err() != nil {
 		return // an earlier message may be lost
 	}
-	grant.Hold()
+	grant.Retain()
 	select {
-	case st.out <- outgoing[Res]{res, grant}:
+	case st.out <- queuedResponse[Res]{res, grant}:
 		return
 	case <-stalled.C:
 		st.fail(rpctypes.ErrGRPCTimeout)
@@ -49,12 +49,12 @@ func (st *stream[Res]) sendWith(res *Res, grant *quota.Grant) {
 	grant.Release()
 }
 
-// relay runs serve for a call, and sends its responses. requests is closed when the client
+// serveBidi runs serve for a call, and sends its responses. requests is closed when the client
 // has no more of them, or the call ends. relay returns when serve does, or when the call
 // fails. A blocked Recv returns only after that, so it is Stop that waits for the goroutines.
 // When the server stops, serve has the time grace for its last responses.
-func relay[Req, Res any](s *Server, call grpc.BidiStreamingServer[Req, Res], grace time.Duration, serve func(*stream[Res], <-chan *Req)) error {
-	st := &stream[Res]{out: make(chan outgoing[Res])}
+func serveBidi[Req, Res any](s *Server, call grpc.BidiStreamingServer[Req, Res], grace time.Duration, serve func(*stream[Res], <-chan *Req)) error {
+	st := &stream[Res]{out: make(chan queuedResponse[Res])}
 	st.ctx, st.fail = context.WithCancelCause(quota.WithReservation(call.Context(), nil)) // it belongs to this goroutine
 	defer st.fail(nil)
 	requests := make(chan *Req)
@@ -90,7 +90,7 @@ func relay[Req, Res any](s *Server, call grpc.BidiStreamingServer[Req, Res], gra
 			if o.res == nil {
 				continue
 			}
-			quota.ReservationOf(call.Context()).Use(o.grant)
+			quota.ReservationOf(call.Context()).UseGrant(o.grant)
 			if err := call.Send(o.res); err != nil {
 				return err
 			}

@@ -18,11 +18,11 @@ import (
 
 // Txn implements the KV service.
 func (s *Server) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
-	return s.execute(ctx, r, false)
+	return s.executeTxn(ctx, r, false)
 }
 
-// execute executes a transaction. streamed means that the response will be sent in parts.
-func (s *Server) execute(ctx context.Context, r *pb.TxnRequest, streamed bool) (*pb.TxnResponse, error) {
+// executeTxn executes a transaction. streamed means that the response will be sent in parts.
+func (s *Server) executeTxn(ctx context.Context, r *pb.TxnRequest, streamed bool) (*pb.TxnResponse, error) {
 	e, err := checkTxn(r, maxTxnOps)
 	if err != nil {
 		return nil, err
@@ -33,18 +33,18 @@ func (s *Server) execute(ctx context.Context, r *pb.TxnRequest, streamed bool) (
 		defer cancel()
 	}
 	if quota.ReservationOf(ctx) == nil { // the response is not for a client
-		room := s.gate.NewReservation(ctx)
+		room := s.admission.NewReservation(ctx)
 		defer room.Release()
 		ctx = quota.WithReservation(ctx, room)
 	}
 	iso := optimistic
 	switch {
-	case e.duplicate:
+	case e.hasDuplicateKey:
 		return nil, rpctypes.ErrGRPCDuplicateKey
 	case e.writes() == 0 && e.linearizable:
-		iso = latest
+		iso = linearizable
 	case e.writes() == 0:
-		iso = local
+		iso = serializable
 	case proto.Size(r) > maxRequest:
 		return nil, rpctypes.ErrGRPCRequestTooLarge
 	}
@@ -76,26 +76,26 @@ func (s *Server) execute(ctx context.Context, r *pb.TxnRequest, streamed bool) (
 // condition, because it is read from the history after the commit.
 type txn struct {
 	*attempt
-	streamed bool
-	later    []func() error      // the steps that complete the response
-	filled   []*pb.RangeResponse // that these steps fill
+	streamed    bool
+	completions []func() error      // the steps that complete the response
+	filled      []*pb.RangeResponse // that these steps fill
 	// For those steps, after is the rev of the commit, and before is the preceding rev.
 	// Without a change, they are equal.
-	before, after int64
+	revBefore, revAfter int64
 }
 
 // complete completes the response of a transaction that has taken effect at rev.
 func (t *txn) complete(rev int64) error {
-	t.before, t.after = rev, rev
+	t.revBefore, t.revAfter = rev, rev
 	committed := len(t.changes) > 0
 	if committed {
-		t.before--
+		t.revBefore--
 	}
-	err := t.runLater()
+	err := t.runCompletions()
 	for err == errNeedsRoom {
 		err = t.room.AwaitRetry(t.ctx, retryGrowth)
 		if err == nil {
-			err = t.runLater()
+			err = t.runCompletions()
 		}
 	}
 	if err != nil && committed {
@@ -104,10 +104,10 @@ func (t *txn) complete(rev int64) error {
 	return err
 }
 
-// runLater runs the steps that complete the response. If one fails, it drops what they have read.
-func (t *txn) runLater() error {
+// runCompletions runs the steps that complete the response. If one fails, it drops what they have read.
+func (t *txn) runCompletions() error {
 	before := t.held
-	for _, step := range t.later {
+	for _, step := range t.completions {
 		if err := step(); err != nil {
 			for _, res := range t.filled {
 				res.Kvs = nil
@@ -123,10 +123,10 @@ func (t *txn) runLater() error {
 func (t *txn) opHeader() *pb.ResponseHeader {
 	h := t.header(0)
 	changed := len(t.changes) > 0
-	t.later = append(t.later, func() error {
-		h.Revision = t.before
+	t.completions = append(t.completions, func() error {
+		h.Revision = t.revBefore
 		if changed {
-			h.Revision = t.after
+			h.Revision = t.revAfter
 		}
 		return nil
 	})
@@ -174,7 +174,7 @@ func (t *txn) do(op *pb.RequestOp) (*pb.ResponseOp, error) {
 // compare reports whether all compares hold.
 func (t *txn) compare(compares []*pb.Compare) (bool, error) {
 	for _, c := range compares {
-		kvs, err := t.keys(keyRange{c.Key, c.RangeEnd}, dependenceOf(c))
+		kvs, err := t.readKeys(keyRange{c.Key, c.RangeEnd}, dependenceOf(c))
 		if err != nil {
 			return false, err
 		}
@@ -185,7 +185,7 @@ func (t *txn) compare(compares []*pb.Compare) (bool, error) {
 			kvs = append(kvs, nil) // a missing key has zeros, but no value
 		}
 		for _, kv := range kvs {
-			if !holds(c, kv) {
+			if !compareHolds(c, kv) {
 				return false, nil
 			}
 		}
@@ -205,7 +205,7 @@ func dependenceOf(c *pb.Compare) dependence {
 	return onContents
 }
 
-func holds(c *pb.Compare, kv *mvccpb.KeyValue) bool {
+func compareHolds(c *pb.Compare, kv *mvccpb.KeyValue) bool {
 	sign := 0
 	switch c.Target {
 	case pb.Compare_VERSION:
@@ -259,7 +259,7 @@ func (t *txn) put(r *pb.PutRequest) (*pb.PutResponse, error) {
 	if old == nil && d == onContents {
 		return nil, rpctypes.ErrGRPCKeyNotFound
 	}
-	if err := t.change(c); err != nil {
+	if err := t.planChange(c); err != nil {
 		return nil, err
 	}
 	res := &pb.PutResponse{Header: t.opHeader()}
@@ -277,15 +277,15 @@ func (t *txn) refresh(key []byte, prev **mvccpb.KeyValue) {
 	if _, exact := t.files[etcdfile.Path(key)]; exact {
 		return
 	}
-	t.later = append(t.later, func() (err error) {
-		*prev, err = t.keyAt(t.ctx, key, t.before)
+	t.completions = append(t.completions, func() (err error) {
+		*prev, err = t.keyAt(t.ctx, key, t.revBefore)
 		return err
 	})
 }
 
 func (t *txn) del(r *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
 	keys := keyRange{r.Key, r.RangeEnd}
-	found, err := t.keys(keys, onExistence)
+	found, err := t.readKeys(keys, onExistence)
 	if err != nil {
 		return nil, err
 	}
@@ -295,7 +295,7 @@ func (t *txn) del(r *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
 		if err := mayWrite(t.permit, kv.Key); err != nil {
 			return nil, err
 		}
-		if err := t.change(change{key: kv.Key, del: true, old: kv}); err != nil {
+		if err := t.planChange(change{key: kv.Key, del: true, old: kv}); err != nil {
 			return nil, err
 		}
 		if len(t.ops) > store.MaxTxnParts {

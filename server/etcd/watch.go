@@ -32,7 +32,7 @@ type watchStream struct {
 	*Server
 	*stream[pb.WatchResponse]
 
-	mu      mutex // guards the fields below and those of the watches; held while sending
+	mu      chanMutex // guards the fields below and those of the watches; held while sending
 	watches map[int64]*watch
 	nextID  int64
 	granted int // bytes of the responses that the current grant covers
@@ -40,32 +40,32 @@ type watchStream struct {
 	ended chan struct{} // wakes serve after a watch has ended
 }
 
-// mutex may be held during a call to the node. Waiting for a sync.Mutex would stop the
+// chanMutex may be held during a call to the node. Waiting for a sync.Mutex would stop the
 // simulated time of package doozertest, and the call might never return.
-type mutex chan struct{}
+type chanMutex chan struct{}
 
-func (m mutex) Lock()   { m <- struct{}{} }
-func (m mutex) Unlock() { <-m }
+func (m chanMutex) Lock()   { m <- struct{}{} }
+func (m chanMutex) Unlock() { <-m }
 
 type watch struct {
 	*pb.WatchCreateRequest
-	keys   keyRange
-	glob   *store.Glob // matches at least the files of keys
-	sub    *hub.Subscription
-	missed int64 // the changes up to this rev must be read from the history
-	stop   context.CancelFunc
-	next   int64 // all earlier changes were sent
-	told   int64 // the last rev that the client knows of; it would resume from there
-	active bool  // it has had events in this progressEvery
+	keys         keyRange
+	glob         *store.Glob // matches at least the files of keys
+	sub          *hub.Subscription
+	historyUntil int64 // the changes up to this rev must be read from the history
+	stop         context.CancelFunc
+	next         int64 // all earlier changes were sent
+	clientRev    int64 // the last rev that the client knows of; it would resume from there
+	hadEvents    bool  // it has had events in this progressEvery
 }
 
 // Watch implements the Watch service.
 func (s *Server) Watch(out pb.Watch_WatchServer) error {
-	err := relay(s, out, farewellTimeout, func(st *stream[pb.WatchResponse], requests <-chan *pb.WatchRequest) {
+	err := serveBidi(s, out, watchHandoverTimeout, func(st *stream[pb.WatchResponse], requests <-chan *pb.WatchRequest) {
 		ws := &watchStream{
 			Server:  s,
 			stream:  st,
-			mu:      make(mutex, 1),
+			mu:      make(chanMutex, 1),
 			watches: map[int64]*watch{},
 			ended:   make(chan struct{}, 1),
 		}
@@ -125,10 +125,10 @@ func (ws *watchStream) notifyIdle() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for id, w := range ws.watches {
-		if w.ProgressNotify && !w.active {
+		if w.ProgressNotify && !w.hadEvents {
 			ws.progress(id, w)
 		}
-		w.active = false
+		w.hadEvents = false
 	}
 }
 
@@ -143,7 +143,7 @@ func (ws *watchStream) prepareResume() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, w := range ws.watches {
-		if oldest, _ := ws.oldestOf(w.keys); w.told < oldest && oldest < w.next {
+		if oldest, _ := ws.oldestOf(w.keys); w.clientRev < oldest && oldest < w.next {
 			ws.respond(w, w.next-1, &pb.WatchResponse{}, nil)
 		}
 	}
@@ -159,7 +159,7 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) {
 	var permit access.Permit
 	var refusal error
 	ws.tryToSync(ws.ctx)
-	rev, err := ws.transact(ws.ctx, local, func(a *attempt) (err error) {
+	rev, err := ws.transact(ws.ctx, serializable, func(a *attempt) (err error) {
 		permit = a.permit
 		refusal = mayRead(a.permit, w.keys)
 		if r.StartRevision > 0 {
@@ -176,7 +176,7 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) {
 	case r.StartRevision < 0:
 		res.CancelReason = rpctypes.ErrCompacted.Error()
 	case refusal != nil:
-		ws.gate.Denied(ws.ctx, "watch", w.keys.glob())
+		ws.admission.RecordDenial(ws.ctx, "watch", w.keys.glob())
 		res.CancelReason = refusal.Error()
 	case !w.keys.single() && !w.keys.unlimited() && bytes.Compare(w.keys.key, w.keys.end) >= 0:
 		res.CancelReason = "mvcc: watcher range is empty"
@@ -198,7 +198,7 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) {
 	from := cmp.Or(r.StartRevision, rev+1)
 	w.stop = stop
 	w.next = from
-	w.told = from - 1
+	w.clientRev = from - 1
 	ws.watches[w.WatchId] = w
 	ws.send(&pb.WatchResponse{Header: res.Header, WatchId: w.WatchId, Created: true})
 	if from < oldest {
@@ -232,7 +232,7 @@ func (ws *watchStream) subscribe(w *watch, permit access.Permit) (err error) {
 		return explain(rpctypes.ErrGRPCRequestTooManyRequests, "%s", e.Message)
 	}
 	w.sub = sub
-	w.missed = ws.cfg.State.Rev()
+	w.historyUntil = ws.cfg.State.Rev()
 	return nil
 }
 
@@ -285,8 +285,8 @@ func (ws *watchStream) cancel(w *watch, res *pb.WatchResponse) {
 	sleep.Wake(ws.ended)
 }
 
-// broken handles an error of w.
-func (ws *watchStream) broken(w *watch, err error) {
+// handleError handles an error of w.
+func (ws *watchStream) handleError(w *watch, err error) {
 	if late, ok := errors.AsType[*client.TooLateError](err); ok {
 		ws.cancel(w, &pb.WatchResponse{CompactRevision: late.Oldest + 1})
 	} else if ws.watches[w.WatchId] == w {
@@ -303,17 +303,17 @@ func (ws *watchStream) deliver(w *watch, rev int64, events []*mvccpb.Event, gran
 	for len(events) > 0 {
 		n := len(events)
 		if w.Fragment {
-			n = firstMessage(events)
+			n = partsInFirstMessage(events)
 		}
 		ws.respond(w, rev, &pb.WatchResponse{Events: events[:n], Fragment: n < len(events)}, grant)
 		events = events[n:]
-		w.active = true
+		w.hadEvents = true
 	}
 }
 
 // respond completes and sends a response of w, if the caller still has the right to its keys.
 func (ws *watchStream) respond(w *watch, rev int64, res *pb.WatchResponse, grant *quota.Grant) {
-	if err := mayRead(ws.gate.Permit(ws.ctx), w.keys); err != nil {
+	if err := mayRead(ws.admission.Permit(ws.ctx), w.keys); err != nil {
 		ws.fail(err)
 		return
 	}
@@ -323,7 +323,7 @@ func (ws *watchStream) respond(w *watch, rev int64, res *pb.WatchResponse, grant
 		ws.granted += proto.Size(res)
 	}
 	ws.sendWith(res, grant)
-	w.told = rev
+	w.clientRev = rev
 }
 
 // progress sends a response that marks the watches as complete up to the current rev. It reads the
@@ -342,13 +342,13 @@ func (ws *watchStream) progress(id int64, watches ...*watch) {
 		}
 		for w.next <= rev && ws.watches[w.WatchId] == w {
 			if err := ws.readHistory(ws.ctx, w, rev); err != nil {
-				ws.broken(w, err)
+				ws.handleError(w, err)
 				return
 			}
 		}
 	}
 	ws.send(&pb.WatchResponse{Header: ws.header(rev), WatchId: id})
 	for _, w := range watches {
-		w.told = rev
+		w.clientRev = rev
 	}
 }

@@ -57,7 +57,7 @@ func run(t *testing.T, f func(*testing.T, *Tracker, *majority)) {
 		go fresh.Run(t.Context(), func() {
 			m.mu.Lock()
 			defer m.mu.Unlock()
-			m.reacted = append(m.reacted, fmt.Sprint(fresh.Wait(), " ", fresh.IsCutOff(), " ", fresh.IsStale()))
+			m.reacted = append(m.reacted, fmt.Sprint(fresh.PendingFor(), " ", fresh.IsCutOff(), " ", fresh.IsStale()))
 		})
 		synctest.Wait()
 		f(t, fresh, m)
@@ -77,26 +77,26 @@ func TestAgeAtStart(t *testing.T) {
 
 func TestPace(t *testing.T) {
 	run(t, func(t *testing.T, fresh *Tracker, m *majority) {
-		if n := m.requestsIn(func() { time.Sleep(10 * idleConfirm) }); n != 10 {
+		if n := m.requestsIn(func() { time.Sleep(10 * idleInterval) }); n != 10 {
 			t.Errorf("an idle node made %d requests, want 10", n)
 		}
 		localReads := func() {
 			for range 1000 {
-				time.Sleep(busyConfirm / 100)
+				time.Sleep(busyInterval / 100)
 				fresh.Age()
 			}
 		}
 		if n := m.requestsIn(localReads); n != 10 {
 			t.Errorf("local reads caused %d requests, want 10", n)
 		}
-		time.Sleep(idleConfirm / 4)
+		time.Sleep(idleInterval / 4)
 		fresh.ReadIndex(time.Now().Add(time.Second), func(error) {})
-		synctest.Sleep(2 * idleConfirm)
-		if at := fresh.Confirmed(); !at.Equal(at.Truncate(idleConfirm)) {
+		synctest.Sleep(2 * idleInterval)
+		if at := fresh.ConfirmedAt(); !at.Equal(at.Truncate(idleInterval)) {
 			t.Errorf("after a read, the node asks at %v, and not together with the others", at)
 		}
 		m.set(0, errors.New("overloaded"))
-		if n := m.requestsIn(func() { time.Sleep(10 * idleConfirm) }); n != 10 {
+		if n := m.requestsIn(func() { time.Sleep(10 * idleInterval) }); n != 10 {
 			t.Errorf("a node that rejects requests made %d, want 10", n)
 		}
 	})
@@ -112,7 +112,7 @@ func TestWaitIsTheDelay(t *testing.T) {
 		for i := range 400 {
 			time.Sleep(step)
 			fresh.ReadIndex(time.Now().Add(time.Minute), func(error) {})
-			longest = max(longest, fresh.Wait())
+			longest = max(longest, fresh.PendingFor())
 			if age := fresh.Age(); i > 100 && (age < delay || age > delay+2*step) {
 				t.Fatalf("the age is %v, want about %v", age, delay)
 			}

@@ -13,10 +13,10 @@ import (
 // Values and watches don't use it. An ETag must identify the bytes of a response, and
 // thousands of watches can't keep a gzip writer each.
 type compressor struct {
-	h    *Handler
-	w    http.ResponseWriter
-	may  bool         // the next write may start compression
-	gzip *gzip.Writer // nil if the response is not compressed
+	h        *Handler
+	w        http.ResponseWriter
+	mayStart bool         // the next write may start compression
+	gzip     *gzip.Writer // nil if the response is not compressed
 }
 
 // compressor returns a writer for the response to r. The caller must call release,
@@ -24,12 +24,12 @@ type compressor struct {
 func (h *Handler) compressor(w http.ResponseWriter, r *request) *compressor {
 	w.Header().Add("Vary", "Accept-Encoding")
 	accept, _ := header(r.Header, "Accept-Encoding")
-	return &compressor{h: h, w: w, may: acceptsGzip(accept)}
+	return &compressor{h: h, w: w, mayStart: acceptsGzip(accept)}
 }
 
 // Write implements io.Writer.
 func (c *compressor) Write(p []byte) (int, error) {
-	if c.may && len(p) >= minCompressed && c.h.compressing.add("", 1) {
+	if c.mayStart && len(p) >= minCompressed && c.h.compressing.add("", 1) {
 		c.w.Header().Set("Content-Encoding", "gzip")
 		c.gzip, _ = c.h.gzipWriters.Get().(*gzip.Writer)
 		if c.gzip == nil {
@@ -37,7 +37,7 @@ func (c *compressor) Write(p []byte) (int, error) {
 		}
 		c.gzip.Reset(c.w)
 	}
-	c.may = false
+	c.mayStart = false
 	if c.gzip != nil {
 		return c.gzip.Write(p)
 	}

@@ -29,7 +29,7 @@ func (n sizedNode) List(_ context.Context, _ *doozerpb.ListRequest, send func(*d
 }
 
 func (n sizedNode) Log(ctx context.Context, _ *doozerpb.LogRequest, _ func(*doozerpb.LogResponse) error) error {
-	if n.size > maxGap && transfer.ResponseOf(ctx).BeforeWait() != nil {
+	if n.size > flushBytes && transfer.ResponseOf(ctx).BeforeWait() != nil {
 		return context.Canceled
 	}
 	return nil
@@ -37,8 +37,8 @@ func (n sizedNode) Log(ctx context.Context, _ *doozerpb.LogRequest, _ func(*dooz
 
 func TestSlowReadersLeaveRequestsToOthers(t *testing.T) {
 	for _, c := range []struct{ readers, size, want int }{
-		{maxDownloads - 1, 4 * maxGap, 200},
-		{maxDownloads, 4 * maxGap, 429},
+		{maxDownloads - 1, 4 * flushBytes, 200},
+		{maxDownloads, 4 * flushBytes, 429},
 		{maxDownloads, 5000, 200},
 	} {
 		f := &fakeNode{}
@@ -57,7 +57,7 @@ func TestSlowReadersLeaveRequestsToOthers(t *testing.T) {
 func TestWhatCountsAsDownload(t *testing.T) {
 	f := &fakeNode{rev: 1}
 	h := newFake(f)
-	h.cfg.Node = sizedNode{f, 4 * maxGap}
+	h.cfg.Node = sizedNode{f, 4 * flushBytes}
 	h.downloads.add("", maxDownloads)
 	poll := httptest.NewRequest("GET", "/v1/files/a", nil)
 	poll.Header.Set("If-None-Match", `"1"`)

@@ -11,9 +11,9 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// file is a file, a directory or a change. Its JSON has the same member names as "doozer
+// jsonFile is a file, a directory or a change. Its JSON has the same member names as "doozer
 // -o json".
-type file struct {
+type jsonFile struct {
 	path            string
 	dir             bool
 	kind            string // set or del for a change; gap for a gap
@@ -26,20 +26,20 @@ type file struct {
 	created, version int64
 }
 
-func fileOf(f *doozerpb.File, values bool) file {
-	return file{
+func fileOf(f *doozerpb.File, values bool) jsonFile {
+	return jsonFile{
 		path: f.Path, dir: f.IsDir, rev: f.Rev, len: f.Len, time: f.Time, author: f.Author, message: f.Message, hash: f.Hash,
 		hasValue: values && !f.IsDir, value: f.Value, created: f.Created, version: f.Version,
 	}
 }
 
-func gapOf(g *doozerpb.Gap) file {
-	return file{path: g.Path, dir: g.IsDir, kind: "gap", rev: g.Oldest, time: g.OldestTime}
+func gapOf(g *doozerpb.Gap) jsonFile {
+	return jsonFile{path: g.Path, dir: g.IsDir, kind: "gap", rev: g.Oldest, time: g.OldestTime}
 }
 
 // changeOf converts an event to a change. A file in a snapshot has an empty kind.
-func changeOf(e *doozerpb.Event, kind string, values bool) file {
-	return file{
+func changeOf(e *doozerpb.Event, kind string, values bool) jsonFile {
+	return jsonFile{
 		path: e.Path, kind: kind, rev: e.Rev, len: e.Len, time: e.Time, author: e.Author, message: e.Message,
 		hasValue: values && e.Kind != doozerpb.Event_DEL, value: e.Value, created: e.Created, version: e.Version,
 	}
@@ -52,7 +52,7 @@ func kindOf(e *doozerpb.Event) string {
 	return "set"
 }
 
-// encoder writes JSON with files, and sends it in parts of about maxGap bytes. Package json
+// encoder writes JSON with files, and sends it in parts of about flushBytes bytes. Package json
 // would give each of thousands of readers its own copy of a large rev or value, at up to six
 // times the size.
 type encoder struct {
@@ -69,7 +69,7 @@ type encoder struct {
 func (e *encoder) text(s string) { e.buf = append(e.buf, s...) }
 
 // file writes f as an object.
-func (e *encoder) file(f *file) {
+func (e *encoder) file(f *jsonFile) {
 	e.string(`{"path":`, f.path)
 	if f.dir {
 		e.text(`,"dir":true`)
@@ -167,7 +167,7 @@ type jsonText []byte
 func (t jsonText) MarshalText() ([]byte, error) { return t, nil }
 
 func (e *encoder) sendIfFull() {
-	if len(e.buf) >= maxGap {
+	if len(e.buf) >= flushBytes {
 		e.sendPart()
 	}
 }
@@ -182,7 +182,7 @@ func (e *encoder) sendPart() {
 // flush sends the rest, and returns the first error of send.
 func (e *encoder) flush() error {
 	e.sendPart()
-	if cap(e.buf) > maxKept {
+	if cap(e.buf) > maxIdleBuffer {
 		e.buf = nil
 	}
 	return e.err

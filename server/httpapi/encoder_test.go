@@ -26,7 +26,7 @@ type twinFile struct {
 	Version int64   `json:"version,omitempty"`
 }
 
-func twinOf(f *file) twinFile {
+func twinOf(f *jsonFile) twinFile {
 	twin := twinFile{
 		Path: f.path, Dir: f.dir, Kind: f.kind, Rev: f.rev, Len: f.len, Time: formatTime(f.time),
 		Author: f.author, Message: f.message, Created: f.created, Version: f.version,
@@ -52,14 +52,14 @@ func TestEncoder(t *testing.T) {
 	}
 	var got, want strings.Builder
 	e := encoder{send: func(part []byte) error {
-		if len(part) > maxGap+7*valuePiece {
+		if len(part) > flushBytes+7*valuePiece {
 			t.Fatalf("a part of %d bytes", len(part))
 		}
 		got.Write(part)
 		return nil
 	}}
 	for i := range 300 {
-		f := file{
+		f := jsonFile{
 			path: text(3), dir: i%3 == 0, kind: []string{"", "set"}[i%2], rev: int64(i), len: rng.Int64(), time: rng.Int64N(3) * 1e15,
 			author: text(3), message: text(3), hash: rng.Uint64N(2), hasValue: i%5 > 0, created: rng.Int64N(2), version: rng.Int64N(2),
 			value: []byte(text(20_000) + []string{"", "", "\xff"}[i%3]),
@@ -70,7 +70,7 @@ func TestEncoder(t *testing.T) {
 	if e.flush() != nil || got.String() != want.String() {
 		t.Error("the JSON differs from that of package json")
 	}
-	if cap(e.buf) > maxKept {
+	if cap(e.buf) > maxIdleBuffer {
 		t.Errorf("an idle encoder keeps %d bytes", cap(e.buf))
 	}
 }

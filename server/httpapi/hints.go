@@ -100,6 +100,6 @@ func escape(path string) string {
 
 // isRoute reports whether path has a route for any method.
 func isRoute(path string) bool {
-	_, err := find(http.MethodGet, path)
+	_, err := findRoute(http.MethodGet, path)
 	return err == nil || problemOf(err).Status == http.StatusMethodNotAllowed
 }

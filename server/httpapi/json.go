@@ -47,37 +47,37 @@ func setHeader(w http.ResponseWriter, h *doozerpb.Header, rev int64) {
 	w.Header().Set("Doozer-Age-Ms", strconv.FormatUint(h.GetAgeMs(), 10))
 }
 
-// array writes a response with many files, either as an object that contains an
+// arrayWriter writes a response with many files, either as an object that contains an
 // array or as JSON lines. It sends the response in parts.
-type array struct {
-	w       http.ResponseWriter
-	body    *compressor
-	client  *transfer.Response // writes to body
-	out     encoder
-	lines   bool
-	begun   bool
-	n       int  // number of elements
-	started bool // a part has been sent
+type arrayWriter struct {
+	w            http.ResponseWriter
+	body         *compressor
+	client       *transfer.Response // writes to body
+	out          encoder
+	lines        bool
+	wroteOpening bool
+	n            int  // number of elements
+	sentPart     bool // a part has been sent
 
-	download *download
+	download *downloadSlot
 }
 
-// newArray returns an array, and makes the calls of r send to it. The caller must call end.
-func (h *Handler) newArray(w http.ResponseWriter, r *request) *array {
+// newArrayWriter returns an array, and makes the calls of r send to it. The caller must call end.
+func (h *Handler) newArrayWriter(w http.ResponseWriter, r *request) *arrayWriter {
 	accept := r.Header.Get("Accept")
 	w.Header().Add("Vary", "Accept")
-	a := &array{w: w, body: h.compressor(w, r), lines: strings.Contains(accept, "jsonl") || strings.Contains(accept, "ndjson")}
+	a := &arrayWriter{w: w, body: h.compressor(w, r), lines: strings.Contains(accept, "jsonl") || strings.Contains(accept, "ndjson")}
 	a.client = transfer.NewResponse(r.Context(), w, a.body, responseStall)
 	r.ctx = transfer.WithResponse(r.ctx, a.client)
 	a.download = &r.download
 	a.client.BeforeWait = a.download.begin
 	a.out.send = func(part []byte) error {
-		if len(part) >= maxGap {
+		if len(part) >= flushBytes {
 			if err := a.download.begin(); err != nil {
 				return err
 			}
 		}
-		a.started = true
+		a.sentPart = true
 		_, err := a.client.Write(part)
 		return err
 	}
@@ -85,8 +85,8 @@ func (h *Handler) newArray(w http.ResponseWriter, r *request) *array {
 }
 
 // begin writes the text before the first element.
-func (a *array) begin(text string) {
-	a.begun = true
+func (a *arrayWriter) begin(text string) {
+	a.wroteOpening = true
 	if a.lines {
 		a.w.Header().Set("Content-Type", "application/jsonl")
 		return
@@ -95,7 +95,7 @@ func (a *array) begin(text string) {
 	a.out.text(text)
 }
 
-func (a *array) add(f file) {
+func (a *arrayWriter) add(f jsonFile) {
 	if !a.lines && a.n > 0 {
 		a.out.text(",\n")
 	}
@@ -107,8 +107,8 @@ func (a *array) add(f file) {
 }
 
 // flush passes on what the compressor has of the parts so far.
-func (a *array) flush() error {
-	if a.out.err != nil || !a.started {
+func (a *arrayWriter) flush() error {
+	if a.out.err != nil || !a.sentPart {
 		return a.out.err
 	}
 	return a.client.Flush()
@@ -116,7 +116,7 @@ func (a *array) flush() error {
 
 // end writes the text after the last element and sends the rest. If err is not nil,
 // end returns it if no part has been sent yet, and otherwise aborts the response.
-func (a *array) end(text string, err error) error {
+func (a *arrayWriter) end(text string, err error) error {
 	defer a.body.release()
 	if err == nil && a.download.refusal == nil {
 		if !a.lines {
@@ -127,7 +127,7 @@ func (a *array) end(text string, err error) error {
 		}
 	}
 	err = cmp.Or(a.download.refusal, err)
-	if err != nil && a.started {
+	if err != nil && a.sentPart {
 		panic(http.ErrAbortHandler) // the client must not mistake this part for the whole response
 	}
 	return err

@@ -79,7 +79,7 @@ func limitBodies(h *Handler, bytes int) *quota.Share {
 type resize = func(int) *doozerpb.Error
 
 func newResize(share *quota.Share) resize {
-	hold := share.NewHold()
+	hold := share.NewRequestHold()
 	return hold.Resize
 }
 
@@ -138,7 +138,7 @@ func TestBounds(t *testing.T) {
 			t.Errorf("an accepted request got status %d", code)
 		}
 	}
-	if h.requests.total != 0 || share.AddUnfinished(16*maxValue) {
+	if h.requests.total != 0 || share.AddRequestBytes(16*maxValue) {
 		t.Errorf("%d requests, or some of their bytes, are still counted", h.requests.total)
 	}
 }
@@ -157,7 +157,7 @@ func TestBodiesOfOneCaller(t *testing.T) {
 	}})
 	shares := map[string]*quota.Share{"a": limitBodies(h, 16*maxValue), "b": limitBodies(h, 16*maxValue)}
 	h.cfg.Reserve = func(context.Context, int) (resize, *doozerpb.Error) { return newResize(shares[caller]), nil }
-	shares["a"].AddUnfinished(16 * maxValue)
+	shares["a"].AddRequestBytes(16 * maxValue)
 	large := strings.Repeat("x", 2*quota.SmallRequest)
 	put := func(body io.Reader) int {
 		r := httptest.NewRequest("PUT", "/v1/files/a", body)
@@ -176,7 +176,7 @@ func TestBodiesOfOneCaller(t *testing.T) {
 	if code := put(iotest.ErrReader(errors.New("the body was read"))); code != 403 {
 		t.Errorf("without rights: status %d", code)
 	}
-	if shares["a"].AddUnfinished(0) {
+	if shares["a"].AddRequestBytes(0) {
 		t.Error("the refused body is still counted")
 	}
 }
@@ -212,7 +212,7 @@ func TestNoBody(t *testing.T) {
 // TestHalfAList checks that an error before the first byte causes an error
 // response, and that a later error breaks the connection.
 func TestHalfAList(t *testing.T) {
-	long := &doozerpb.File{Path: "/a", Value: make([]byte, maxGap)}
+	long := &doozerpb.File{Path: "/a", Value: make([]byte, flushBytes)}
 	h := newFake(&fakeNode{})
 	s := httptest.NewServer(h)
 	defer s.Close()
@@ -330,7 +330,7 @@ func TestSharesOfRequests(t *testing.T) {
 // Over HTTP/2, the deadline would end the watch.
 func TestIdleWatchHasNoDeadline(t *testing.T) {
 	w := &deadlines{ResponseRecorder: httptest.NewRecorder()}
-	e := newEvents(t.Context(), w)
+	e := newEventStream(t.Context(), w)
 	if err := e.send(&doozerpb.WatchResponse{Kind: doozerpb.WatchResponse_PROGRESS, Rev: 1}); err != nil {
 		t.Fatal(err)
 	}

@@ -30,11 +30,11 @@ func (h *Handler) list(w http.ResponseWriter, r *request) error {
 	if req.After != "" && req.After[0] != '/' {
 		return badRequest("after=%s: use a complete path from the list", req.After)
 	}
-	a := h.newArray(w, r)
+	a := h.newArrayWriter(w, r)
 	more := false
 	var rev int64
 	err := h.cfg.Node.List(r.ctx, req, func(m *doozerpb.ListResponse) error {
-		if !a.begun {
+		if !a.wroteOpening {
 			setHeader(w, m.Header, m.Rev)
 			a.begin(fmt.Sprintf(`{"rev":%d,"files":[`, m.Rev))
 		}
@@ -67,7 +67,7 @@ func (h *Handler) log(w http.ResponseWriter, r *request) error {
 	if r.err != nil {
 		return r.err
 	}
-	a := h.newArray(w, r)
+	a := h.newArrayWriter(w, r)
 	end := "]}\n"
 	var rev int64
 	err := h.cfg.Node.Log(r.ctx, req, func(m *doozerpb.LogResponse) error {
@@ -80,7 +80,7 @@ func (h *Handler) log(w http.ResponseWriter, r *request) error {
 			begin = `{"changes":[`
 			end = "]," + reach + "}\n"
 		}
-		if !a.begun {
+		if !a.wroteOpening {
 			setHeader(w, m.Header, m.Header.GetRev())
 			a.begin(begin)
 		}
@@ -112,37 +112,37 @@ func (h *Handler) checkGlob(r *request, glob string, rev int64) error {
 // nodeStatus describes a node and, as seen from that node, the other members. It
 // has the same field names as "doozer status -o json".
 type nodeStatus struct {
-	Cluster    string   `json:"cluster"`
-	Epoch      uint64   `json:"epoch"`
-	Identity   string   `json:"identity"` // of the caller; its address in a cluster without keys
-	ID         uint64   `json:"id"`
-	Name       string   `json:"name"`
-	Role       string   `json:"role"`
-	Leader     uint64   `json:"leader"` // id; 0 if unknown
-	NotReady   string   `json:"not_ready"`
-	Warning    string   `json:"warning"`
-	Version    string   `json:"version"`
-	Started    string   `json:"started"`
-	Clock      string   `json:"clock"`
-	Rev        int64    `json:"rev"`
-	Oldest     int64    `json:"oldest"`
-	AgeMs      uint64   `json:"age_ms"`
-	Hash       string   `json:"hash"`
-	DBSize     int64    `json:"db_size"`
-	LogSize    int64    `json:"log_size"`
-	DiskFree   int64    `json:"disk_free"` // 0 if unknown
-	Files      int64    `json:"files"`
-	Watchers   int64    `json:"watchers"`
-	Clients    int64    `json:"clients"`
-	Term       uint64   `json:"term"`
-	Applied    uint64   `json:"applied_index"`
-	Commit     uint64   `json:"commit_index"`
-	Last       uint64   `json:"last_index"`
-	Checkpoint uint64   `json:"checkpoint_index"`
-	Members    []member `json:"members"`
+	Cluster    string         `json:"cluster"`
+	Epoch      uint64         `json:"epoch"`
+	Identity   string         `json:"identity"` // of the caller; its address in a cluster without keys
+	ID         uint64         `json:"id"`
+	Name       string         `json:"name"`
+	Role       string         `json:"role"`
+	Leader     uint64         `json:"leader"` // id; 0 if unknown
+	NotReady   string         `json:"not_ready"`
+	Warning    string         `json:"warning"`
+	Version    string         `json:"version"`
+	Started    string         `json:"started"`
+	Clock      string         `json:"clock"`
+	Rev        int64          `json:"rev"`
+	Oldest     int64          `json:"oldest"`
+	AgeMs      uint64         `json:"age_ms"`
+	Hash       string         `json:"hash"`
+	DBSize     int64          `json:"db_size"`
+	LogSize    int64          `json:"log_size"`
+	DiskFree   int64          `json:"disk_free"` // 0 if unknown
+	Files      int64          `json:"files"`
+	Watchers   int64          `json:"watchers"`
+	Clients    int64          `json:"clients"`
+	Term       uint64         `json:"term"`
+	Applied    uint64         `json:"applied_index"`
+	Commit     uint64         `json:"commit_index"`
+	Last       uint64         `json:"last_index"`
+	Checkpoint uint64         `json:"checkpoint_index"`
+	Members    []memberStatus `json:"members"`
 }
 
-type member struct {
+type memberStatus struct {
 	ID        uint64 `json:"id"`
 	Name      string `json:"name"`
 	Addr      string `json:"addr"`
@@ -172,13 +172,13 @@ func (h *Handler) status(w http.ResponseWriter, r *request) error {
 		Rev: m.Header.GetRev(), Oldest: m.OldestRev, AgeMs: m.Header.GetAgeMs(), DBSize: m.DbSize, LogSize: m.LogSize, DiskFree: m.DiskFree,
 		Files: m.Files, Watchers: m.Watchers, Clients: m.Clients, Term: m.Term,
 		Applied: m.AppliedIndex, Commit: m.CommitIndex, Last: m.LastIndex, Checkpoint: m.CheckpointIndex,
-		Members: []member{},
+		Members: []memberStatus{},
 	}
 	if m.Hash != 0 {
 		s.Hash = fmt.Sprintf("%016x", m.Hash)
 	}
 	for _, x := range m.Members {
-		s.Members = append(s.Members, member{x.Id, x.Name, x.Addr, x.PeerAddr, x.Web, x.Voter, x.Connected, x.Match, x.SilentMs, x.Version, x.Trouble})
+		s.Members = append(s.Members, memberStatus{x.Id, x.Name, x.Addr, x.PeerAddr, x.Web, x.Voter, x.Connected, x.Match, x.SilentMs, x.Version, x.Trouble})
 	}
 	setHeader(w, m.Header, m.Header.GetRev())
 	sendJSON(w, s)

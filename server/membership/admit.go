@@ -62,7 +62,7 @@ func (m *Member) Join(ctx context.Context, by string, r *doozerpb.JoinRequest) (
 		}
 		err := m.submit(ctx, by, func(st *store.Store) *store.Command {
 			f := ctl.Node{Name: r.GetName(), PeerAddr: r.GetPeerAddr(), Incarnation: hexOf(r.GetIncarnation())}
-			return f.Admission(st, m.consensus.Members(), levelOf(r.GetLevel()))
+			return f.JoinCommand(st, m.consensus.Members(), levelOf(r.GetLevel()))
 		})
 		if e, ok := err.(*store.Error); ok && e.Code == store.RevMismatch { // another node joined at the same time, or the level was raised
 			if e := m.checkJoinLevel(r); e != nil {

@@ -63,15 +63,15 @@ func plainMessage(err error) string {
 	return text
 }
 
-// serve answers calls on lis while the node starts, until stop is called. stop closes lis.
-func serve(lis net.Listener, creds credentials.TransportCredentials, desc *grpc.ServiceDesc, service any) (stop func()) {
+// serveWhileStarting answers calls on lis while the node starts, until stop is called. stop closes lis.
+func serveWhileStarting(lis net.Listener, creds credentials.TransportCredentials, desc *grpc.ServiceDesc, service any) (stop func()) {
 	srv := grpc.NewServer(grpc.Creds(creds), grpc.ConnectionTimeout(ports.HandshakeTimeout))
 	srv.RegisterService(desc, service)
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = srv.Serve(lis) }) // after an error, callers report that the node does not answer
 	return func() {
 		if p, ok := lis.(*ports.Port); ok {
-			p.HangUp()
+			p.CloseRecent()
 		}
 		srv.Stop()
 		serving.Wait() // a Serve that starts after Stop closes lis only then
@@ -80,7 +80,7 @@ func serve(lis net.Listener, creds credentials.TransportCredentials, desc *grpc.
 
 // serveWho answers Who with r while the node joins or claims a cluster; see serve.
 func (m *Member) serveWho(lis net.Listener, r *doozerpb.WhoResponse) (stop func()) {
-	return serve(lis, m.cfg.Keys.Serve(), &doozerpb.Operator_ServiceDesc, whoServer{response: r})
+	return serveWhileStarting(lis, m.cfg.Keys.Serve(), &doozerpb.Operator_ServiceDesc, whoServer{response: r})
 }
 
 type whoServer struct {

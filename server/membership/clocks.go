@@ -22,7 +22,7 @@ const (
 	clockInterval = 30 * time.Second
 )
 
-// clocks compares this node's clock with the clocks of the other voters. The times
+// clockMonitor compares this node's clock with the clocks of the other voters. The times
 // of changes never decrease. So if a leader proposed one entry with a time in the
 // future, all later changes would get the same time until then.
 //
@@ -30,7 +30,7 @@ const (
 // node's clock differs from it by more than clockLimit, the node warns, and
 // proposes entries with the cluster's time. A node can only become the leader after
 // it has connected to a majority, and it reads a peer's clock when it connects.
-type clocks struct {
+type clockMonitor struct {
 	*Member
 	wake chan struct{} // wakes run
 
@@ -38,8 +38,8 @@ type clocks struct {
 	// agreed is the last cluster time that was determined. It is nil if this node
 	// is the only voter, or has not read enough clocks.
 	agreed atomic.Pointer[clusterTime]
-	// deviates is set while run has reported that this node's clock is wrong.
-	deviates atomic.Bool
+	// clockIsWrong is set while run has reported that this node's clock is wrong.
+	clockIsWrong atomic.Bool
 }
 
 // clusterTime is the time of the cluster when this node's monotonic clock showed
@@ -53,7 +53,7 @@ func (m *Member) Now() time.Time {
 	now := c.cfg.Clock()
 	offset := c.offset(now)
 	wrong := offset.Abs() > clockLimit
-	if wrong != c.deviates.Load() {
+	if wrong != c.clockIsWrong.Load() {
 		sleep.Wake(c.wake) // a clock was set: read the others again
 	}
 	if wrong {
@@ -64,7 +64,7 @@ func (m *Member) Now() time.Time {
 
 // offset returns the difference between now, a time of this node's clock, and the
 // cluster's time. It is 0 if the cluster's time is unknown.
-func (c *clocks) offset(now time.Time) time.Duration {
+func (c *clockMonitor) offset(now time.Time) time.Duration {
 	agreed := c.agreed.Load()
 	if agreed == nil {
 		return 0
@@ -77,13 +77,13 @@ func (m *Member) TimeAhead() time.Duration { return max(0, m.clocks.lastChange()
 
 // lastChange returns the log time, which the next change gets if it is later than
 // the leader's clock.
-func (c *clocks) lastChange() (t time.Time) {
+func (c *clockMonitor) lastChange() (t time.Time) {
 	c.machine.View(func(st *store.Store) { t = time.Unix(0, st.Time()).UTC() })
 	return t
 }
 
 // update determines the cluster's time from the clocks of the connected voters.
-func (c *clocks) update() {
+func (c *clockMonitor) update() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	voters := *c.verifier.voters.Load()
@@ -131,7 +131,7 @@ func medianOffset(offsets []time.Duration) (median time.Duration, agreeing int) 
 
 // read reads the clocks of the other voters. It ignores errors: an unreachable peer
 // has no clock until it is connected again.
-func (c *clocks) read(ctx context.Context) {
+func (c *clockMonitor) read(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, clockLimit)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -145,18 +145,18 @@ func (c *clocks) read(ctx context.Context) {
 
 // run regularly reads the clocks of the other voters, and logs when a problem with
 // the time begins and ends. It returns when ctx is done.
-func (c *clocks) run(ctx context.Context) {
+func (c *clockMonitor) run(ctx context.Context) {
 	ticker := time.NewTicker(clockInterval)
 	defer ticker.Stop()
 	frozen := false
 	for {
 		c.read(ctx)
 		c.update()
-		if w := c.offsetWarning(); (w != "") != c.deviates.Load() {
-			c.deviates.Store(w != "")
+		if w := c.offsetWarning(); (w != "") != c.clockIsWrong.Load() {
+			c.clockIsWrong.Store(w != "")
 			c.report(w, "the clock agrees with the cluster's time again")
 		}
-		if w := c.frozenWarning(); (w != "") != frozen {
+		if w := c.futureTimeWarning(); (w != "") != frozen {
 			frozen = w != ""
 			c.report(w, "the time of the last change is no longer in the future")
 		}
@@ -170,7 +170,7 @@ func (c *clocks) run(ctx context.Context) {
 }
 
 // report logs a warning or, if it is "", that the problem is over.
-func (c *clocks) report(warning, over string) {
+func (c *clockMonitor) report(warning, over string) {
 	if warning != "" {
 		c.log.Warn(warning)
 	} else {
@@ -183,10 +183,10 @@ func (m *Member) ClockOffset() time.Duration { return m.clocks.offset(m.cfg.Cloc
 
 // ClockWarning returns what the operator should know about the time, or "".
 func (m *Member) ClockWarning() string {
-	return cmp.Or(m.clocks.offsetWarning(), m.clocks.frozenWarning())
+	return cmp.Or(m.clocks.offsetWarning(), m.clocks.futureTimeWarning())
 }
 
-func (c *clocks) offsetWarning() string {
+func (c *clockMonitor) offsetWarning() string {
 	offset := c.ClockOffset()
 	if offset.Abs() <= clockLimit {
 		return ""
@@ -198,8 +198,8 @@ func (c *clocks) offsetWarning() string {
 	return fmt.Sprintf("its clock is %v %s the clocks of a majority of the voters: synchronize the clocks with NTP", offset.Abs().Round(time.Second), direction)
 }
 
-// frozenWarning returns the same text on all nodes.
-func (c *clocks) frozenWarning() string {
+// futureTimeWarning returns the same text on all nodes.
+func (c *clockMonitor) futureTimeWarning() string {
 	if c.TimeAhead() <= clockLimit {
 		return ""
 	}

@@ -9,34 +9,34 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// Files returns the small files of the node's data directory.
-func (m *Member) Files() datadir.Files {
-	withSpare := func(visit func(*datadir.Spare) error) error {
-		m.spareMu.Lock()
-		defer m.spareMu.Unlock()
-		return visit(m.spare)
+// MetadataFiles returns the small files of the node's data directory.
+func (m *Member) MetadataFiles() datadir.MetadataFiles {
+	withSpare := func(visit func(*datadir.RejoinInfo) error) error {
+		m.rejoinInfoMu.Lock()
+		defer m.rejoinInfoMu.Unlock()
+		return visit(m.rejoinInfo)
 	}
-	return datadir.Files{Dir: m.cfg.DataDir, Identity: m.id, Roster: m.roster, Book: m.incarnations, Past: m.past, WithSpare: withSpare}
+	return datadir.MetadataFiles{Dir: m.cfg.DataDir, Identity: m.id, Roster: m.roster, Incarnations: m.incarnations, Runs: m.runs, WithRejoinInfo: withSpare}
 }
 
 // ErrDisputed means that a peer has another state than this node, and no majority has
 // this node's.
 var ErrDisputed = errors.New("this node's state differs from a peer's")
 
-// confirmPatience limits the wait of Confirm. A peer that keeps up reports its state several
+// confirmTimeout limits the wait of Confirm. A peer that keeps up reports its state several
 // times within it. confirmPoll is the interval at which Confirm looks for the reports.
 const (
-	confirmPatience = 3 * announceEvery
-	confirmPoll     = announceEvery / 100
+	confirmTimeout = 3 * announceEvery
+	confirmPoll    = announceEvery / 100
 )
 
-// Confirm waits until a majority of the voters, which may include this node, has had the
+// ConfirmState waits until a majority of the voters, which may include this node, has had the
 // same state as this node, at the given log index or a later one. It returns false if too
-// few of them get that far before ctx is done or confirmPatience has passed. They may need a
+// few of them get that far before ctx is done or confirmTimeout has passed. They may need a
 // snapshot from this node to do so. If one of them had another state, the error is
 // ErrDisputed.
-func (m *Member) Confirm(ctx context.Context, index uint64) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, confirmPatience)
+func (m *Member) ConfirmState(ctx context.Context, index uint64) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	m.advanceTo(ctx, index)
 	m.verifier.announce()
@@ -66,7 +66,7 @@ func (m *Member) advanceTo(ctx context.Context, index uint64) {
 
 // compare reports whether a majority of the voters had the state of this node at some index
 // from the given one on, and whether a voter had another state at any index.
-func (v *verifier) compare(from uint64) (confirmed, disputed bool) {
+func (v *hashVerifier) compare(from uint64) (confirmed, disputed bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	voters := *v.voters.Load()

@@ -21,7 +21,7 @@ func TestCompare(t *testing.T) {
 		{"one against one", 9, map[uint64]uint64{1: 7, 2: 8}, false, true},
 		{"two against one", 11, map[uint64]uint64{1: 7, 2: 8, 3: 7}, true, true},
 	} {
-		v := newVerifier(&Member{id: &datadir.Identity{ID: 1}}, []uint64{1, 2, 3})
+		v := newHashVerifier(&Member{id: &datadir.Identity{ID: 1}}, []uint64{1, 2, 3})
 		for node, hash := range c.hashes {
 			v.record(node, c.index, 5, hash)
 		}

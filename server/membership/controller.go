@@ -15,26 +15,26 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// control runs the controller, which changes the members while this node leads. Only the
+// controllerLoop runs the controller, which changes the members while this node leads. Only the
 // goroutine of run uses it, except for reason and wake.
-type control struct {
+type controllerLoop struct {
 	*Member
 	reason atomic.Pointer[string]
 	wake   chan struct{} // signals that the controller should take a step
 }
 
-func newControl(m *Member) *control {
-	c := &control{Member: m, wake: make(chan struct{}, 1)}
+func newControllerLoop(m *Member) *controllerLoop {
+	c := &controllerLoop{Member: m, wake: make(chan struct{}, 1)}
 	c.reason.Store(new(string))
 	return c
 }
 
 // run takes steps until ctx is done.
-func (c *control) run(ctx context.Context) {
+func (c *controllerLoop) run(ctx context.Context) {
 	timing := members.NewTiming(c.cfg.SwapAfter)
 	// Don't treat a member as lost between two updates: responses arrive with
 	// heartbeats, and the status is published at every second heartbeat.
-	timing.Lost = max(timing.Lost, 6*c.cfg.Heartbeat)
+	timing.DeadAfter = max(timing.DeadAfter, 6*c.cfg.Heartbeat)
 	steps := controller.New(controller.Config{
 		Consensus: c.consensus, Timing: timing, Read: c.read, Now: time.Now, Wake: func() { sleep.Wake(c.wake) },
 	})
@@ -58,7 +58,7 @@ func (c *control) run(ctx context.Context) {
 }
 
 // report publishes the current step, or the reason for waiting. It logs what is new.
-func (c *control) report(r controller.Report) {
+func (c *controllerLoop) report(r controller.Report) {
 	reason := r.Step.Reason
 	was := c.reason.Swap(&reason)
 	if reason != "" && reason != *was {
@@ -72,33 +72,33 @@ func (c *control) report(r controller.Report) {
 }
 
 // read returns the cluster as /ctl describes it.
-func (c *control) read() (cluster controller.Cluster) {
+func (c *controllerLoop) read() (cluster controller.Cluster) {
 	var files []*ctl.Node
 	c.machine.View(func(st *store.Store) {
 		cluster.Index = st.Index()
 		cluster.Members = c.consensus.Members()
 		cluster.Size = ctl.WantedSize(st, len(c.id.Voters()))
-		cluster.Record = ctl.RoleChanges(st, cluster.Members)
+		cluster.RoleCommand = ctl.RoleChanges(st, cluster.Members)
 		files = ctl.Nodes(st)
 	})
-	cluster.Record.Author = "node " + c.id.Name
+	cluster.RoleCommand.Author = "node " + c.id.Name
 	for _, f := range files {
 		if f.IsRemoved(cluster.Members) {
 			continue // package members would add it again
 		}
-		replaces := ctl.Replaces(f, files, cluster.Members)
+		replaces := ctl.PredecessorOf(f, files, cluster.Members)
 		cluster.Nodes = append(cluster.Nodes, members.Node{ID: f.ID, Name: f.Name, Wish: members.Wish(f.Wish), Replaces: replaces})
 	}
 	return cluster
 }
 
 // Change implements server.Members.
-func (m *Member) Change() string { return *m.control.reason.Load() }
+func (m *Member) Change() string { return *m.controllerLoop.reason.Load() }
 
 // Wish implements server.Members. It writes an operator's request to /ctl, where the
 // leader's controller finds it.
 func (m *Member) Wish(ctx context.Context, by string, r *doozerpb.WishRequest) (*doozerpb.WishResponse, *doozerpb.Error) {
-	w := ctl.NewWishes(m.nodes(), m.consensus.Members().Voters, func(id uint64) bool { return id == m.id.ID || m.transport.Connected(id) })
+	w := ctl.NewWishBuilder(m.nodes(), m.consensus.Members().Voters, func(id uint64) bool { return id == m.id.ID || m.transport.Connected(id) })
 	var err error
 	switch wish := r.GetWish().(type) {
 	case *doozerpb.WishRequest_Size:
@@ -108,9 +108,9 @@ func (m *Member) Wish(ctx context.Context, by string, r *doozerpb.WishRequest) (
 	case *doozerpb.WishRequest_Swap:
 		err = w.Swap(wish.Swap.GetOut(), wish.Swap.GetIn())
 	case *doozerpb.WishRequest_Keep:
-		err = w.Keep(wish.Keep)
+		err = w.Cancel(wish.Keep)
 	case *doozerpb.WishRequest_Level:
-		m.machine.View(func(st *store.Store) { err = w.Raise(st, int(wish.Level)) })
+		m.machine.View(func(st *store.Store) { err = w.RaiseLevel(st, int(wish.Level)) })
 	default:
 		err = errors.New("the request has no wish: it must ask for one change")
 	}

@@ -18,8 +18,8 @@ const flagsField = "flags"
 
 // The globs of the files that heartbeats rewrite.
 const (
-	sessionGlob = "/session/*"
-	leaseGlob   = etcdfile.LeaseDir + "*"
+	sessionGlob   = "/session/*"
+	etcdLeaseGlob = etcdfile.LeaseDir + "*"
 )
 
 // clusterFlags are the flags of a node that concern the whole cluster.
@@ -85,7 +85,7 @@ func applyFlags(c *store.Config, all []clusterFlags) {
 		c.History = max(c.History, f.History)
 		for _, glob := range f.Volatile {
 			lacks := func(f clusterFlags) bool { return !slices.Contains(f.Volatile, glob) }
-			agreed := glob == sessionGlob || glob == leaseGlob || !slices.ContainsFunc(all, lacks)
+			agreed := glob == sessionGlob || glob == etcdLeaseGlob || !slices.ContainsFunc(all, lacks)
 			if agreed && !slices.Contains(volatile, glob) {
 				volatile = append(volatile, glob)
 			}
@@ -121,7 +121,7 @@ func (m *Member) FlagsWarning(st *store.Store) string {
 func (f clusterFlags) describe() [4]string {
 	globs := slices.Sorted(slices.Values(f.Volatile))
 	etcd := "no --etcd"
-	if i := slices.Index(globs, leaseGlob); i >= 0 {
+	if i := slices.Index(globs, etcdLeaseGlob); i >= 0 {
 		globs = slices.Delete(globs, i, i+1)
 		etcd = "--etcd"
 	}

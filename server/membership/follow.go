@@ -8,15 +8,15 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// follow keeps the addresses of the transport's peers up to date with /ctl/node,
+// followNodes keeps the addresses of the transport's peers up to date with /ctl/node,
 // and stops this node when it is removed. It returns when ctx is done.
-func (m *Member) follow(ctx context.Context) {
+func (m *Member) followNodes(ctx context.Context) {
 	role := "" // this node's role; "" until it is a member
 	for {
 		members := m.consensus.Members()
 		if is := ctl.IsMember(members, m.id.ID); role != "" && !is {
 			why := ""
-			m.machine.View(func(st *store.Store) { why = ctl.OwnRemoval(st, m.id.ID, members) })
+			m.machine.View(func(st *store.Store) { why = ctl.ExplainRemoval(st, m.id.ID, members) })
 			m.failRemoved(why)
 			return
 		} else if now := ctl.RoleOf(members, m.id.ID); is && now != role {
@@ -64,5 +64,5 @@ func (m *Member) updatePeers(members consensus.Members) error {
 			}
 		}
 	}
-	return m.saveSpare(nodes)
+	return m.saveRejoinInfo(nodes)
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/doozer-store/doozer/server/datadir"
 )
 
-// founding keeps a node with an empty data directory out of consensus until its
+// foundingBarrier keeps a node with an empty data directory out of consensus until its
 // cluster is founded. That is the case when the node is connected to all first
 // members, each with an empty directory, or when a member of the running cluster
 // has accepted it. Otherwise, two nodes that lost their data could found a second
 // cluster while the third node, which has the data, is down.
-type founding struct {
+type foundingBarrier struct {
 	*Member
 	foundedBefore bool          // the cluster was founded before this start
 	done          chan struct{} // closed by complete
@@ -26,8 +26,8 @@ type founding struct {
 	connected map[uint64]transport.PeerInfo // connected peers that accept this node
 }
 
-func newFounding(m *Member) *founding {
-	f := &founding{Member: m, foundedBefore: m.past.Founded(), done: make(chan struct{}), connected: map[uint64]transport.PeerInfo{}}
+func newFoundingBarrier(m *Member) *foundingBarrier {
+	f := &foundingBarrier{Member: m, foundedBefore: m.runs.Founded(), done: make(chan struct{}), connected: map[uint64]transport.PeerInfo{}}
 	f.founded.Store(f.foundedBefore)
 	if !f.foundedBefore {
 		f.incarnations.Clear()
@@ -36,11 +36,11 @@ func newFounding(m *Member) *founding {
 }
 
 // peerUp handles a new connection to a peer.
-func (f *founding) peerUp(id uint64) error {
+func (f *foundingBarrier) peerUp(id uint64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.founded.Load() { // founded after PeerUp checked
-		err := f.trust.checkConnected(id)
+		err := f.authorizer.checkConnected(id)
 		if err == nil {
 			f.consensus.PeerUp(id)
 		}
@@ -51,14 +51,14 @@ func (f *founding) peerUp(id uint64) error {
 		return nil
 	}
 	f.connected[id] = info
-	if info.Past.GetFounded() || len(f.connected) == len(f.id.Members)-1 {
+	if info.RunHistory.GetFounded() || len(f.connected) == len(f.id.Members)-1 {
 		return f.complete()
 	}
 	return nil
 }
 
 // peerDown handles the loss of a peer.
-func (f *founding) peerDown(id uint64) {
+func (f *foundingBarrier) peerDown(id uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.connected, id)
@@ -67,7 +67,7 @@ func (f *founding) peerDown(id uint64) {
 // messageFrom handles a Raft message from a peer. Only members of a founded cluster
 // send such messages. Any program can connect to this node, so messageFrom requires
 // that the sender is also the node that answers at the peer's address.
-func (f *founding) messageFrom(id uint64) {
+func (f *foundingBarrier) messageFrom(id uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	info, ok := f.connected[id]
@@ -81,18 +81,18 @@ func (f *founding) messageFrom(id uint64) {
 
 // complete saves that the cluster is founded and who its members are, and starts
 // consensus. The caller holds mu.
-func (f *founding) complete() error {
+func (f *foundingBarrier) complete() error {
 	for id := range f.connected {
-		if err := f.trust.checkConnected(id); err != nil {
+		if err := f.authorizer.checkConnected(id); err != nil {
 			return err
 		}
 	}
-	if err := f.past.Change(func(p *datadir.Facts) { p.Founded = true }); err != nil {
+	if err := f.runs.Update(func(p *datadir.RunRecords) { p.Founded = true }); err != nil {
 		return err
 	}
 	f.founded.Store(true)
 	f.log.Info("the cluster is founded", "members", strings.Join(f.id.Members, ", "))
-	f.transport.Reconsider()
+	f.transport.Reauthorize()
 	close(f.done)
 	return nil
 }
@@ -104,7 +104,7 @@ const electionStagger = 100 * time.Millisecond
 
 // startElection calls PeerUp of consensus for the peers that connected before the
 // founding. A node that reaches a majority then starts an election.
-func (f *founding) startElection(ctx context.Context) {
+func (f *foundingBarrier) startElection(ctx context.Context) {
 	if sleep.For(ctx, time.Duration(f.id.ID-1)*electionStagger) != nil {
 		return
 	}
@@ -117,7 +117,7 @@ func (f *founding) startElection(ctx context.Context) {
 
 // missing lists the first members that are not connected, with their addresses. It
 // returns "" once the cluster is founded.
-func (f *founding) missing() string {
+func (f *foundingBarrier) missing() string {
 	if f.founded.Load() {
 		return ""
 	}
@@ -136,7 +136,7 @@ func (f *founding) missing() string {
 const foundingInterval = 10 * time.Second
 
 // run logs which members are missing until the cluster is founded or ctx is done.
-func (f *founding) run(ctx context.Context) {
+func (f *foundingBarrier) run(ctx context.Context) {
 	if f.foundedBefore {
 		return
 	}

@@ -197,7 +197,7 @@ func joinedIdentity(r *doozerpb.JoinRequest, a *doozerpb.JoinResponse) *datadir.
 // saveJoin saves the identity of a node that was admitted, and the members in the response.
 func (m *Member) saveJoin(id *datadir.Identity, a *doozerpb.JoinResponse) error {
 	peers := map[uint64]datadir.KnownPeer{}
-	spare := &datadir.Spare{Identity: id}
+	spare := &datadir.RejoinInfo{Identity: id}
 	for _, p := range a.GetMembers() {
 		if p.GetId() != id.ID {
 			peers[p.GetId()] = datadir.KnownPeer{Name: p.GetName(), Said: p.GetPeerAddr(), Now: p.GetPeerAddr()}
@@ -227,8 +227,8 @@ func (m *Member) saveJoin(id *datadir.Identity, a *doozerpb.JoinResponse) error 
 // node.
 const progressInterval = 2 * time.Second
 
-// notAdded is reported by an admitted node until the leader has made it a standby.
-const notAdded = "waiting for the leader to make this node a standby; to see why, run 'doozer cluster' against another node"
+// notStandbyYet is reported by an admitted node until the leader has made it a standby.
+const notStandbyYet = "waiting for the leader to make this node a standby; to see why, run 'doozer cluster' against another node"
 
 // logCatchUp logs the progress of a node that has just joined, until it is ready or ctx
 // is done.
@@ -249,12 +249,12 @@ func (m *Member) logCatchUp(ctx context.Context, ready func(context.Context) err
 			continue
 		}
 		lastLog = time.Now()
-		if m.NotReady() != notAdded {
+		if m.NotReady() != notStandbyYet {
 			s := m.consensus.Status()
 			m.log.Info("catching up", "snapshot_bytes", m.snapshotBytes.Load(), "applied", s.Applied, "of", max(s.Commit, s.Last),
 				"log_bytes", s.LogSize, "since", time.Since(start).Round(time.Second))
 		} else if !warned {
-			m.log.Warn(notAdded)
+			m.log.Warn(notStandbyYet)
 			warned = true
 		}
 	}

@@ -34,7 +34,7 @@ type Config struct {
 
 	// Addrs has the node's addresses. Open may set missing ones. They must be complete
 	// before Connect, and must not change afterwards.
-	Addrs   *address.Own
+	Addrs   *address.NodeAddrs
 	Network ports.Network
 	Keys    *keys.Keys // nil if the node has none
 	PKI     bool       // Keys belongs to the user's own PKI
@@ -58,27 +58,27 @@ type Member struct {
 	// Set by Open.
 	id           *datadir.Identity
 	roster       *datadir.Roster
-	incarnations *datadir.Book
-	past         *datadir.Past
-	newStore     bool // a new store of one node begins
+	incarnations *datadir.PeerIncarnations
+	runs         *datadir.RunTracker
+	createdStore bool // a new store of one node begins
 
 	// Set by BeginRun.
-	participated bool // the node voted or stored entries before this run
-	trust        *trust
-	founding     *founding
-	rivals       *rivals
-	refusals     *refusals
-	verifier     *verifier
-	clocks       *clocks
-	control      *control
-	registrar    *registrar
+	participated   bool // the node voted or stored entries before this run
+	authorizer     *peerAuthorizer
+	founding       *foundingBarrier
+	rivals         *rivalChecker
+	refusals       *refusalTracker
+	verifier       *hashVerifier
+	clocks         *clockMonitor
+	controllerLoop *controllerLoop
+	registrar      *registrar
 
 	machine   *state.Machine       // set by Claim
 	transport *transport.Transport // set by Connect
 	consensus *consensus.Node      // set by Attach
 
-	spareMu sync.Mutex
-	spare   *datadir.Spare // as last saved by this process; guarded by spareMu
+	rejoinInfoMu sync.Mutex
+	rejoinInfo   *datadir.RejoinInfo // as last saved by this process; guarded by rejoinInfoMu
 
 	founded       atomic.Bool   // the node takes part in consensus; see founding
 	hasData       atomic.Bool   // HasData has returned true
@@ -111,10 +111,10 @@ func Open(cfg Config) (_ *Member, err error) {
 	if m.roster, err = datadir.OpenRoster(cfg.DataDir, m.id); err != nil {
 		return nil, err
 	}
-	if m.incarnations, err = datadir.OpenBook(cfg.DataDir); err != nil {
+	if m.incarnations, err = datadir.OpenPeerIncarnations(cfg.DataDir); err != nil {
 		return nil, err
 	}
-	if m.past, err = datadir.OpenPast(cfg.DataDir); err != nil {
+	if m.runs, err = datadir.OpenRunTracker(cfg.DataDir); err != nil {
 		return nil, err
 	}
 	return m, nil
@@ -128,24 +128,24 @@ func (m *Member) flags() datadir.Flags {
 // Identity returns the identity of the node's data directory.
 func (m *Member) Identity() *datadir.Identity { return m.id }
 
-// Past returns the past of the node's data directory.
-func (m *Member) Past() *datadir.Past { return m.past }
+// Runs returns the past of the node's data directory.
+func (m *Member) Runs() *datadir.RunTracker { return m.runs }
 
 // BeginRun records this start of the node. voters lists the voters in its checkpoint.
 // participated means that it has voted or stored log entries. In a directory without
 // past.json, that is the only proof that its cluster was founded.
 func (m *Member) BeginRun(voters []uint64, participated bool) error {
-	if err := m.past.RecordStart(len(m.id.Members) == 1 || m.id.Joined() || participated); err != nil {
+	if err := m.runs.RecordStart(len(m.id.Members) == 1 || m.id.Joined() || participated); err != nil {
 		return err
 	}
 	m.participated = participated
-	m.trust = &trust{Member: m, duplicates: newDuplicates()}
-	m.founding = newFounding(m)
-	m.rivals = &rivals{Member: m}
-	m.refusals = &refusals{Member: m, refused: map[uint64]*transport.RefusedError{}}
-	m.verifier = newVerifier(m, voters)
-	m.clocks = &clocks{Member: m, wake: make(chan struct{}, 1)}
-	m.control = newControl(m)
+	m.authorizer = &peerAuthorizer{Member: m, duplicates: newDuplicateDetector()}
+	m.founding = newFoundingBarrier(m)
+	m.rivals = &rivalChecker{Member: m}
+	m.refusals = &refusalTracker{Member: m, refused: map[uint64]*transport.RefusedError{}}
+	m.verifier = newHashVerifier(m, voters)
+	m.clocks = &clockMonitor{Member: m, wake: make(chan struct{}, 1)}
+	m.controllerLoop = newControllerLoop(m)
 	m.registrar = &registrar{Member: m, wake: make(chan struct{}, 1)}
 	return nil
 }
@@ -160,7 +160,7 @@ func (m *Member) Start(ctx context.Context, group *sync.WaitGroup, ready func(co
 	m.logNewStore()
 	m.transport.Start()
 	for _, run := range []func(context.Context){
-		m.registrar.run, m.follow, m.seek, m.control.run, m.verifier.run, m.clocks.run, m.founding.run, m.refusals.run, m.rivals.run,
+		m.registrar.run, m.followNodes, m.discoverPeers, m.controllerLoop.run, m.verifier.run, m.clocks.run, m.founding.run, m.refusals.run, m.rivals.run,
 	} {
 		group.Go(func() { run(ctx) })
 	}
@@ -173,7 +173,7 @@ func (m *Member) Start(ctx context.Context, group *sync.WaitGroup, ready func(co
 // does not block.
 func (m *Member) OnLeader(uint64, uint64) {
 	sleep.Wake(m.registrar.wake)
-	sleep.Wake(m.control.wake)
+	sleep.Wake(m.controllerLoop.wake)
 	sleep.Wake(m.cfg.Changed)
 }
 
@@ -199,7 +199,7 @@ func (m *Member) NotReady() string {
 		return "can't reach the leader: " + why
 	}
 	if m.id.Joined() && m.consensus.Leader() == 0 && !m.isMember(m.id.ID) {
-		return notAdded
+		return notStandbyYet
 	}
 	if m.consensus.Leader() != 0 && !m.IsSetUp() {
 		return "waiting for the cluster's id and settings"
@@ -223,8 +223,8 @@ func (m *Member) HasNode(nameOrHost string) bool {
 	return nameOrHost == m.id.Name || nameOrHost == address.Host(m.id.Addresses[m.id.Name]) || slices.ContainsFunc(m.roster.Find(nameOrHost), m.isMember)
 }
 
-// file reads a file in the current state.
-func (m *Member) file(path string) (value string, ok bool) {
+// readFile reads a file in the current state.
+func (m *Member) readFile(path string) (value string, ok bool) {
 	m.machine.View(func(st *store.Store) {
 		if e, err := st.Get(path, 0); err == nil {
 			value = string(e.Value())

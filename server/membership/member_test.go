@@ -53,7 +53,7 @@ func withMember(t *testing.T, f func(*testing.T, *Member)) {
 		cfg.Name = "a"
 		cfg.DataDir = t.TempDir()
 		cfg.Cluster = "a=127.9.9.1:8056,b=127.9.9.2:8056,c=127.9.9.3:8056"
-		cfg.Addrs = &address.Own{Advertise: "127.9.9.1:8046", PeerAdvertise: "127.9.9.1:8056"}
+		cfg.Addrs = &address.NodeAddrs{Advertise: "127.9.9.1:8046", PeerAdvertise: "127.9.9.1:8056"}
 		cfg.Network.Custom = memnet.Ports{Net: new(memnet.Net)}
 		cfg.Clock = time.Now
 		cfg.SwapAfter = time.Second
@@ -69,16 +69,16 @@ func withMember(t *testing.T, f func(*testing.T, *Member)) {
 		}
 		log := must(wal.Open(wal.Options{Dir: filepath.Join(cfg.DataDir, datadir.LogDir), BootstrapID: m.id.BootstrapID(), Node: m.id.ID}))
 		defer log.Close()
-		m.machine = must(state.New(state.Config{DB: state.OnDisk{DB: db}}))
+		m.machine = must(state.New(state.Config{DB: state.DiskDB{DB: db}}))
 		defer must(m.Connect(must(cfg.Network.Open(ports.Peer, cfg.Addrs.PeerAdvertise)))).Close()
 		m.Attach(must(consensus.Open(consensus.Config{
 			ID:        m.id.ID,
 			Nonce:     1,
 			State:     first,
 			Log:       log,
-			Transport: m.Raft(),
+			Transport: m.RaftTransport(),
 			Machine:   m.machine,
-			Wall:      func() int64 { return 1 },
+			WallClock: func() int64 { return 1 },
 		})))
 		defer m.consensus.Stop()
 		f(t, m)
@@ -102,7 +102,7 @@ func (m *Member) write(path, value string) {
 func TestNotAdded(t *testing.T) {
 	withMember(t, func(t *testing.T, a *Member) {
 		d := &Member{id: &datadir.Identity{ID: 4, First: []uint64{1, 2, 3}}, consensus: a.consensus, transport: a.transport, founding: a.founding}
-		if why := d.NotReady(); why != notAdded {
+		if why := d.NotReady(); why != notStandbyYet {
 			t.Errorf("%q", why)
 		}
 		d.id.ID = 1
@@ -117,7 +117,7 @@ func TestNotAdded(t *testing.T) {
 func TestRemovedNodeStaysOut(t *testing.T) {
 	withMember(t, func(t *testing.T, m *Member) {
 		m.write(ctl.Path(4, "role"), ctl.Standby)
-		if v := m.control.read(); len(v.Nodes) > 0 {
+		if v := m.controllerLoop.read(); len(v.Nodes) > 0 {
 			t.Errorf("the controller considers %+v", v.Nodes)
 		}
 		m.apply(&store.Command{Kind: store.System, Ops: []store.Op{{Path: ctl.Path(4, "role"), Del: true}}})
@@ -130,7 +130,7 @@ func TestRemovedNodeStaysOut(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go m.follow(ctx)
+		go m.followNodes(ctx)
 		for range 2 {
 			synctest.Wait()
 			if len(m.roster.Find("d")) > 0 {

@@ -24,7 +24,7 @@ const memberCallWait = 1500 * time.Millisecond
 // them proves that a cluster exists.
 func (m *Member) checkNewStore() error {
 	c := &m.cfg
-	if addr := m.cfg.Addrs.AsMember(); addr != "" {
+	if addr := m.cfg.Addrs.PeerAddrIfMember(); addr != "" {
 		// If the address can't be used, the node reports the error later.
 		if lis, err := c.Network.Open(ports.Peer, addr); err == nil {
 			h := awaitHello(lis, memberCallWait)
@@ -38,14 +38,14 @@ func (m *Member) checkNewStore() error {
 			}
 		}
 	}
-	m.newStore = true
+	m.createdStore = true
 	return nil
 }
 
 // logNewStore logs that the node has created a new store, for operators who
 // expected data.
 func (m *Member) logNewStore() {
-	if m.newStore {
+	if m.createdStore {
 		m.log.Warn("created a new store of one node, because the data directory was empty; if that is wrong, stop the node, "+
 			"and mount its disk or add --cluster", "dir", m.cfg.DataDir)
 	}
@@ -57,7 +57,7 @@ func (m *Member) logNewStore() {
 // hello. awaitHello closes lis.
 func awaitHello(lis *ports.Port, wait time.Duration) *peerpb.Hello {
 	s := &helloServer{hello: make(chan *peerpb.Hello, 1)}
-	defer serve(lis, keys.ServeNone(func() { s.deliver(&peerpb.Hello{}) }), &peerpb.Peer_ServiceDesc, s)()
+	defer serveWhileStarting(lis, keys.ServeNone(func() { s.deliver(&peerpb.Hello{}) }), &peerpb.Peer_ServiceDesc, s)()
 	select {
 	case h := <-s.hello:
 		return h

@@ -25,14 +25,14 @@ func (m *Member) Connect(lis *ports.Port) (_ *transport.Transport, err error) {
 		ID: m.id.ID, Name: m.id.Name, Version: m.cfg.Version,
 		Listener: lis, Peers: m.roster.Peers(), Advertise: m.cfg.Addrs.PeerAdvertise, ClientAddr: m.cfg.Addrs.Advertise,
 		BootstrapID: bootstrap[:], Incarnation: m.id.IncarnationID(), Level: NewestLevel,
-		ClusterID: m.clusterID, Epoch: m.epoch, Past: m.past.Message, Authorize: m.trust.authorize, Unknown: m.trust.authorizeUnknown,
+		ClusterID: m.clusterID, Epoch: m.epoch, RunHistory: m.runs.Message, Authorize: m.authorizer.authorize, AdmitUnknown: m.authorizer.authorizeUnknown,
 		// A peer that has moved may be unable to update /ctl before the other nodes can
 		// reach it.
-		Moved:   func(id uint64, addr string) { m.updatePeer(id, "", addr) },
-		Handler: h, Tree: m.verifier.tree, Progress: h.progress, OpenSnapshot: h.openSnapshot, Now: m.cfg.Clock,
+		OnPeerMoved: func(id uint64, addr string) { m.updatePeer(id, "", addr) },
+		Handler:     h, Tree: m.verifier.tree, Progress: h.progress, OpenSnapshot: h.openSnapshot, Now: m.cfg.Clock,
 		Credentials:     m.cfg.Keys.Serve(),
 		DialCredentials: func(id uint64) credentials.TransportCredentials { return m.cfg.Keys.DialPeer(m.roster.Name(id)) },
-		Surplus:         lis.Surplus, Logger: m.log,
+		OnConnLimit:     lis.Surplus, Logger: m.log,
 	}
 	if m.cfg.Network.Custom != nil { // the transport's own dialer tunes TCP connections
 		c.Dial = m.cfg.Network.Dial
@@ -41,27 +41,27 @@ func (m *Member) Connect(lis *ports.Port) (_ *transport.Transport, err error) {
 	return m.transport, err
 }
 
-// Raft returns the transport for consensus. It sends nothing until the cluster is founded.
-func (m *Member) Raft() consensus.Transport { return foundedTransport{m} }
+// RaftTransport returns the transport for consensus. It sends nothing until the cluster is founded.
+func (m *Member) RaftTransport() consensus.Transport { return raftTransport{m} }
 
-type foundedTransport struct{ *Member }
+type raftTransport struct{ *Member }
 
-func (w foundedTransport) Send(msgs []*raftpb.Message) {
-	if w.founded.Load() { // until then, send nothing that this node would have to remember
-		w.transport.Send(msgs)
+func (t raftTransport) Send(msgs []*raftpb.Message) {
+	if t.founded.Load() { // until then, send nothing that this node would have to remember
+		t.transport.Send(msgs)
 	}
 }
 
-func (w foundedTransport) Connected(id uint64) bool {
-	return w.founded.Load() && w.transport.Connected(id)
+func (t raftTransport) Connected(id uint64) bool {
+	return t.founded.Load() && t.transport.Connected(id)
 }
 
-func (w foundedTransport) Forward(to, term uint64, group []byte) bool {
-	return w.founded.Load() && w.transport.Forward(to, term, []uint64{0}, [][]byte{group})
+func (t raftTransport) Forward(to, term uint64, group []byte) bool {
+	return t.founded.Load() && t.transport.Forward(to, term, []uint64{0}, [][]byte{group})
 }
 
 // Forwarding lets consensus pace large commands.
-func (w foundedTransport) Forwarding(to uint64) int { return w.transport.Forwarding(to) }
+func (t raftTransport) Forwarding(to uint64) int { return t.transport.Forwarding(to) }
 
 // peerHandler passes messages from peers to consensus and to the verifier.
 type peerHandler struct{ *Member }
@@ -93,8 +93,8 @@ func (h peerHandler) ReceiveSnapshot(from uint64, m *raftpb.Message, r io.Reader
 }
 
 func (h peerHandler) PeerUp(id uint64) error {
-	if p, ok := h.transport.Peer(id); ok && p.Past == nil {
-		err := tooOld(p.Name, p.Version)
+	if p, ok := h.transport.Peer(id); ok && p.RunHistory == nil {
+		err := tooOldError(p.Name, p.Version)
 		h.setTrouble(id, err.Error())
 		return err
 	}
@@ -104,7 +104,7 @@ func (h peerHandler) PeerUp(id uint64) error {
 	if !h.founded.Load() {
 		return h.founding.peerUp(id)
 	}
-	if err := h.trust.checkConnected(id); err != nil {
+	if err := h.authorizer.checkConnected(id); err != nil {
 		return err
 	}
 	h.refusals.accepted(id)

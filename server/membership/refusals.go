@@ -25,7 +25,7 @@ import (
 const remedyOldCopy = "use the directory of the node's last run, or an empty one and --join, " +
 	"or restore all directories from copies made while all were stopped"
 
-// refusals records which peers refuse this node, and decides whether it must exit.
+// refusalTracker records which peers refuse this node, and decides whether it must exit.
 // Any program can listen at a peer's address and refuse calls, so the node exits
 // only because of
 //
@@ -39,26 +39,26 @@ const remedyOldCopy = "use the directory of the node's last run, or an empty one
 // A node that is in contact with a leader serves clients and ignores refusals. The
 // only exception is a refusal by a newer timeline of its cluster; see
 // timeline.Node.RefusedByNewer.
-type refusals struct {
+type refusalTracker struct {
 	*Member
 
 	mu      sync.Mutex
 	refused map[uint64]*transport.RefusedError
 }
 
-func (r *refusals) accepted(id uint64) {
+func (r *refusalTracker) accepted(id uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.refused, id)
 }
 
-func (r *refusals) add(id uint64, reason error) {
+func (r *refusalTracker) add(id uint64, reason error) {
 	var e *transport.RefusedError
 	if !errors.As(reason, &e) {
 		e = &transport.RefusedError{Reason: reason.Error()}
 	}
 	if r.rivals.self().RefusedByNewer(e.By) {
-		r.cfg.Fail(r.past.Supersede(e.Reason))
+		r.cfg.Fail(r.runs.Supersede(e.Reason))
 		return
 	}
 	r.mu.Lock()
@@ -82,7 +82,7 @@ func (m *Member) Trouble(id uint64) string {
 	r.mu.Lock()
 	e := r.refused[id]
 	r.mu.Unlock()
-	saved := cmp.Or(m.past.Trouble(id), m.wrongAddress(id))
+	saved := cmp.Or(m.runs.Trouble(id), m.wrongAddress(id))
 	if saved == "" && e != nil && r.isFromMember(id, e.By) {
 		return refusesThisNode + e.Reason
 	}
@@ -92,7 +92,7 @@ func (m *Member) Trouble(id uint64) string {
 // isFromMember reports whether a refusal comes from a known member of this node's
 // cluster. If this node's directory is an old copy, it may lack the cluster's id.
 // Then every cluster id matches.
-func (r *refusals) isFromMember(id uint64, by *peerpb.Refusal) bool {
+func (r *refusalTracker) isFromMember(id uint64, by *peerpb.Refusal) bool {
 	own := r.clusterID()
 	return by.GetFounded() && (len(own) == 0 || bytes.Equal(own, by.GetClusterId())) &&
 		r.incarnations.Matches(id, hex.EncodeToString(by.GetIncarnation()))
@@ -100,7 +100,7 @@ func (r *refusals) isFromMember(id uint64, by *peerpb.Refusal) bool {
 
 // evaluate stops the node if the recorded refusals suffice, and reports whether
 // they do.
-func (r *refusals) evaluate() bool {
+func (r *refusalTracker) evaluate() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.refused) == 0 || r.founded.Load() && r.hasLeader() {
@@ -119,8 +119,8 @@ func (r *refusals) evaluate() bool {
 			r.failRemoved(e.Reason)
 			return true
 		}
-		if e.By.GetRun() != 0 && r.isFromMember(id, e.By) && datadir.LacksRun(r.past.Message(), e.By.GetRun(), e.By.GetRunId()) {
-			r.failForever(err)
+		if e.By.GetRun() != 0 && r.isFromMember(id, e.By) && datadir.LacksRun(r.runs.Message(), e.By.GetRun(), e.By.GetRunId()) {
+			r.failUnusable(err)
 			return true
 		}
 	}
@@ -133,7 +133,7 @@ func (r *refusals) evaluate() bool {
 
 // run repeats the evaluation every second, since the node may have lost its leader.
 // It returns when ctx is done.
-func (r *refusals) run(ctx context.Context) {
+func (r *refusalTracker) run(ctx context.Context) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	for {
@@ -147,7 +147,7 @@ func (r *refusals) run(ctx context.Context) {
 }
 
 func (m *Member) setTrouble(id uint64, what string) {
-	if err := m.past.SetTrouble(id, what); err != nil {
+	if err := m.runs.SetTrouble(id, what); err != nil {
 		m.log.Error("can't save a problem with a peer", "peer", id, "err", err)
 	}
 }
@@ -162,16 +162,16 @@ func (m *Member) hasLeader() bool {
 // OnStopped stops the node after its consensus has failed with err.
 func (m *Member) OnStopped(ctx context.Context, err error) {
 	switch {
-	case errors.Is(err, consensus.ErrLostEntries):
+	case errors.Is(err, consensus.ErrMissingEntries):
 		m.failDamaged(err)
-	case errors.Is(err, consensus.ErrOtherHistory):
+	case errors.Is(err, consensus.ErrLogsDiverged):
 		// The peers learn the reason when they send their next message.
 		err = fmt.Errorf("%w; keep this directory: it may have the only copy of acknowledged writes; "+
 			"restore all nodes from copies made while all were stopped", err)
-		m.trust.diverged.Store(&err)
-		m.transport.Reconsider()
+		m.authorizer.divergedErr.Store(&err)
+		m.transport.Reauthorize()
 		_ = sleep.For(ctx, divergedGrace) // a node that stops must be marked too
-		m.failForever(err)
+		m.failUnusable(err)
 	default:
 		m.cfg.Fail(err)
 	}
@@ -188,7 +188,7 @@ func (m *Member) failRemoved(reason string) {
 	if reason != "" {
 		err = fmt.Errorf("%w: %s", datadir.ErrRemoved, reason)
 	}
-	if werr := m.past.Change(func(f *datadir.Facts) { f.Removed = err.Error() }); werr != nil {
+	if werr := m.runs.Update(func(f *datadir.RunRecords) { f.Removed = err.Error() }); werr != nil {
 		m.log.Error("can't save that this node was removed", "err", werr)
 	}
 	m.cfg.Fail(err)
@@ -197,7 +197,7 @@ func (m *Member) failRemoved(reason string) {
 // failDamaged stops a node whose log has lost synced entries. Its next start treats the
 // data directory as damaged.
 func (m *Member) failDamaged(err error) {
-	werr := m.past.Change(func(f *datadir.Facts) {
+	werr := m.runs.Update(func(f *datadir.RunRecords) {
 		f.Lost = err.Error()
 		f.Damaged = true
 	})
@@ -207,10 +207,10 @@ func (m *Member) failDamaged(err error) {
 	m.cfg.Fail(fmt.Errorf("%w; check the disk, and start the node again, so that it rejoins", err))
 }
 
-// failForever stops the node and marks its data directory as unusable, because it
+// failUnusable stops the node and marks its data directory as unusable, because it
 // lacks data that the cluster relies on.
-func (m *Member) failForever(err error) {
-	if werr := m.past.Change(func(f *datadir.Facts) { f.Lost = err.Error() }); werr != nil {
+func (m *Member) failUnusable(err error) {
+	if werr := m.runs.Update(func(f *datadir.RunRecords) { f.Lost = err.Error() }); werr != nil {
 		m.log.Error("can't mark this data directory as unusable", "err", werr)
 	}
 	m.cfg.Fail(err)

@@ -65,7 +65,7 @@ func (r *registrar) register(ctx context.Context) error {
 	case !r.hasID():
 		return r.setUp(ctx)
 	case !r.IsSetUp():
-		return r.raise(ctx)
+		return r.raiseLevel(ctx)
 	}
 	if err := r.configure(ctx); err != nil {
 		return err
@@ -87,11 +87,11 @@ func (r *registrar) ownFiles() map[string]string {
 		ctl.Path(r.id.ID, flagsField):      r.ownFlags().encode(),
 	}
 	for field, addr := range map[string]string{"web": r.cfg.Addrs.Web, "etcd": r.cfg.Addrs.Etcd} {
-		if _, ok := r.file(ctl.Path(r.id.ID, field)); ok || addr != "" {
+		if _, ok := r.readFile(ctl.Path(r.id.ID, field)); ok || addr != "" {
 			want[ctl.Path(r.id.ID, field)] = addr
 		}
 	}
-	if rev := r.past.Purged(); rev > 0 {
+	if rev := r.runs.Purged(); rev > 0 {
 		want[ctl.Path(r.id.ID, ctl.PurgedField)] = strconv.FormatInt(rev, 10)
 	}
 	if bytes := memory.Usable(); bytes > 0 {
@@ -103,7 +103,7 @@ func (r *registrar) ownFiles() map[string]string {
 // IsPublished reports whether this node's files in /ctl are up to date.
 func (m *Member) IsPublished() bool {
 	for path, want := range m.registrar.ownFiles() {
-		if value, ok := m.file(path); !ok || value != want {
+		if value, ok := m.readFile(path); !ok || value != want {
 			return false
 		}
 	}
@@ -125,9 +125,9 @@ func (r *registrar) clusterFiles() map[string]string {
 	return want
 }
 
-// raise brings a new cluster, or one with old data, to the level at which nodes serve. The new
+// raiseLevel brings a new cluster, or one with old data, to the level at which nodes serve. The new
 // limits depend on the files, so it first waits until this node has all of them.
-func (r *registrar) raise(ctx context.Context) error {
+func (r *registrar) raiseLevel(ctx context.Context) error {
 	caughtUp := make(chan error, 1)
 	r.consensus.ReadIndex(time.Now().Add(proposeTimeout), func(err error) { caughtUp <- err })
 	select {
@@ -173,7 +173,7 @@ func (r *registrar) publish(ctx context.Context, want map[string]string) error {
 		if !ctl.IsMember(m, r.id.ID) {
 			return &store.Command{}
 		}
-		return ctl.Registration(st, m, r.id.ID, want)
+		return ctl.RegisterCommand(st, m, r.id.ID, want)
 	})
 }
 
@@ -190,7 +190,7 @@ func (m *Member) logMove() {
 	for _, a := range []struct{ field, now, who, flag string }{
 		{"addr", m.cfg.Addrs.Advertise, "clients", "--advertise"}, {"peer-addr", m.cfg.Addrs.PeerAdvertise, "the other nodes", "--peer-advertise"},
 	} {
-		if was, ok := m.file(ctl.Path(m.id.ID, a.field)); ok && was != a.now {
+		if was, ok := m.readFile(ctl.Path(m.id.ID, a.field)); ok && was != a.now {
 			m.log.Info("the address for "+a.who+" has changed; if the new one is wrong, add "+a.flag+" HOST:PORT", "now", a.now, "was", was)
 		}
 	}

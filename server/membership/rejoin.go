@@ -28,7 +28,7 @@ import (
 // addresses but a new id. The caller has locked the data directory. Rejoin writes to it only
 // after a majority has confirmed that old is a member, and changes no file of old: that is
 // left to datadir.FinishRejoin.
-func Rejoin(cfg Config, old *datadir.Remains) error {
+func Rejoin(cfg Config, old *datadir.SalvagedFiles) error {
 	m := &Member{cfg: cfg, log: cfg.Logger}
 	id := old.Identity
 	if err := id.UseFlags(m.flags()); err != nil {
@@ -37,7 +37,7 @@ func Rejoin(cfg Config, old *datadir.Remains) error {
 	if old.LogElsewhere {
 		return errors.New("its log is not on the file system of its directory, so check that it is mounted")
 	}
-	if aside := datadir.SetAside(cfg.DataDir); len(aside) >= datadir.MaxSetAside {
+	if aside := datadir.DamagedDirs(cfg.DataDir); len(aside) >= datadir.MaxDamagedDirs {
 		return fmt.Errorf("the disk was damaged %d times before, so replace it, or delete %s", len(aside), strings.Join(aside, " and "))
 	}
 	by, err := m.awaitMajority(old)
@@ -54,7 +54,7 @@ func Rejoin(cfg Config, old *datadir.Remains) error {
 
 // awaitMajority returns the address of a node that confirms the membership of old. After a
 // power cut, the other nodes may start later than this one.
-func (m *Member) awaitMajority(old *datadir.Remains) (addr string, err error) {
+func (m *Member) awaitMajority(old *datadir.SalvagedFiles) (addr string, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), joinTimeout)
 	defer cancel()
 	given, _ := address.ParseJoin(m.cfg.Join) // validated before, unless it is empty
@@ -79,16 +79,16 @@ func (m *Member) awaitMajority(old *datadir.Remains) (addr string, err error) {
 
 // askForAddresses returns the client addresses of the peers that welcome old. A data
 // directory may lack spare.json, which has them.
-func (m *Member) askForAddresses(old *datadir.Remains) (addrs []string) {
-	if old.Past == nil {
+func (m *Member) askForAddresses(old *datadir.SalvagedFiles) (addrs []string) {
+	if old.Runs == nil {
 		return nil
 	}
 	id := old.Identity
 	bootstrap := id.BootstrapID()
 	for to, peer := range old.Peers {
-		w, err := m.greet(peer, &peerpb.Hello{
+		w, err := m.sendHello(peer, &peerpb.Hello{
 			From: id.ID, To: to, Name: id.Name, Version: m.cfg.Version, Level: NewestLevel,
-			BootstrapId: bootstrap[:], Incarnation: id.IncarnationID(), Past: old.Past.Message(),
+			BootstrapId: bootstrap[:], Incarnation: id.IncarnationID(), Past: old.Runs.Message(),
 			Protocol: transport.Protocol, OldestProtocol: transport.OldestProtocol,
 		})
 		if err == nil && w.GetAddr() != "" {
@@ -98,8 +98,8 @@ func (m *Member) askForAddresses(old *datadir.Remains) (addrs []string) {
 	return addrs
 }
 
-// greet sends a hello to a peer, and closes the connection after the response.
-func (m *Member) greet(peer datadir.KnownPeer, hello *peerpb.Hello) (*peerpb.Welcome, error) {
+// sendHello sends a hello to a peer, and closes the connection after the response.
+func (m *Member) sendHello(peer datadir.KnownPeer, hello *peerpb.Hello) (*peerpb.Welcome, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), whoTimeout)
 	defer cancel()
 	conn, err := m.dialOnce(peer.Addr(), m.cfg.Keys.DialPeer(peer.Name))
@@ -147,7 +147,7 @@ func (m *Member) confirmMember(old *datadir.Identity, addr string) error {
 		return errors.New("that cluster has removed this node, or never had it")
 	case !bytes.Equal(listed.GetHeader().GetHistory(), timeline[:]):
 		return errors.New("that cluster was restored or recovered without this node")
-	case string(wish.GetFile().GetValue()) == string(members.Leave):
+	case string(wish.GetFile().GetValue()) == string(members.WishLeave):
 		return errors.New("an operator has asked to remove this node")
 	}
 	return nil
@@ -182,28 +182,28 @@ func (m *Member) joinAsSuccessor(old *datadir.Identity) error {
 		return err
 	}
 	id := joinedIdentity(r, resp)
-	id.Succeed(old, time.Now())
+	id.InheritFrom(old, time.Now())
 	return m.saveJoin(id, resp)
 }
 
-// saveSpare keeps spare.json up to date with the client addresses in files. Only the
+// saveRejoinInfo keeps spare.json up to date with the client addresses in files. Only the
 // goroutine of follow calls it.
-func (m *Member) saveSpare(files []*ctl.Node) error {
-	m.spareMu.Lock()
-	defer m.spareMu.Unlock()
+func (m *Member) saveRejoinInfo(files []*ctl.Node) error {
+	m.rejoinInfoMu.Lock()
+	defer m.rejoinInfoMu.Unlock()
 	var addrs []string
 	for _, f := range files {
 		if f.Name != m.id.Name && f.Addr != "" {
 			addrs = append(addrs, f.Addr)
 		}
 	}
-	if m.spare != nil && slices.Equal(addrs, m.spare.Members) {
+	if m.rejoinInfo != nil && slices.Equal(addrs, m.rejoinInfo.Members) {
 		return nil
 	}
-	spare, err := datadir.SaveSpare(m.cfg.DataDir, m.id, addrs)
+	spare, err := datadir.SaveRejoinInfo(m.cfg.DataDir, m.id, addrs)
 	if err != nil {
 		return err
 	}
-	m.spare = spare
+	m.rejoinInfo = spare
 	return nil
 }

@@ -17,43 +17,43 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// rivals are the nodes of other timelines of this node's cluster. It applies the rules
+// rivalChecker are the nodes of other timelines of this node's cluster. It applies the rules
 // of package timeline: before the first node of a new timeline serves, it asks the
 // former nodes, and a node that meets a newer timeline exits for good.
-type rivals struct {
+type rivalChecker struct {
 	*Member
-	served atomic.Pointer[string] // a warning that names the rivals that serve; nil if unknown
+	warning atomic.Pointer[string] // a warning that names the rivals that serve; nil if unknown
 }
 
 // self describes this node to its rivals.
-func (r *rivals) self() *timeline.Node {
+func (r *rivalChecker) self() *timeline.Node {
 	id := r.id.BootstrapID()
 	return &timeline.Node{
-		ID: r.id.ID, Cluster: r.clusterID(), History: timeline.ID{Epoch: r.epoch(), Random: id[:]}, Incarnation: r.id.IncarnationID(), Origin: r.id.Origin,
+		ID: r.id.ID, Cluster: r.clusterID(), Timeline: timeline.ID{Epoch: r.epoch(), Random: id[:]}, Incarnation: r.id.IncarnationID(), Origin: r.id.Origin,
 	}
 }
 
-// Claim gives m the node's state, and returns nil when the node may serve it. Only the first
+// ClaimTimeline gives m the node's state, and returns nil when the node may serve it. Only the first
 // node of a new timeline has to ask its rivals. lis, its client port, is open already, so other
 // claimants find this node. Nodes that are still loading their data accept connections, and
 // answer later.
-func (m *Member) Claim(machine *state.Machine, lis *ports.Port) error {
+func (m *Member) ClaimTimeline(machine *state.Machine, lis *ports.Port) error {
 	m.machine = machine
 	r := m.rivals
 	o := r.id.Origin
 	if o == nil {
 		return nil
 	}
-	stop := r.serveLent(lis, r.self().Response())
+	stop := r.serveWhoKeepingPort(lis, r.self().WhoResponse())
 	defer stop()
 	started := time.Now()
 	for {
 		rivals := r.ask(context.Background())
-		patient := time.Since(started) < timeline.ClaimPatience
-		switch step, addr := timeline.Next(rivals, patient); step {
+		patient := time.Since(started) < timeline.ClaimTimeout
+		switch step, addr := timeline.NextClaimStep(rivals, patient); step {
 		case timeline.Serve:
 			for addr, rival := range rivals {
-				if rival.State == timeline.Unclear {
+				if rival.State == timeline.RivalUnclear {
 					r.log.Warn("a program at the address of a former node gives no clear answer; if it is a node of this cluster, stop it", "addr", addr)
 				}
 			}
@@ -66,24 +66,24 @@ func (m *Member) Claim(machine *state.Machine, lis *ports.Port) error {
 			return fmt.Errorf("the node at %s still serves this cluster, without the restored data: "+
 				"stop all old nodes first, or use the old data directory again; "+
 				"for a rehearsal, leave them running and restore with --copy", addr)
-		case timeline.Lost:
+		case timeline.GiveUp:
 			stop()
 			_ = lis.Close() // other claimants no longer wait for this node
-			addr = r.serving(addr)
-			return r.past.Supersede(fmt.Sprintf("the node at %s continues this cluster after another restore or recovery; "+
+			addr = r.servingAddr(addr)
+			return r.runs.Supersede(fmt.Sprintf("the node at %s continues this cluster after another restore or recovery; "+
 				"to add this node, start it with an empty --data-dir and --join %s", addr, addr))
 		}
 		time.Sleep(timeline.ClaimInterval)
 	}
 }
 
-// serving returns the address of the rival that serves. The rival at addr has
+// servingAddr returns the address of the rival that serves. The rival at addr has
 // precedence over this node, but may itself give up because of another rival. That
 // one may have started later, and may wait for ClaimPatience before it serves.
-func (r *rivals) serving(addr string) string {
-	for started := time.Now(); time.Since(started) < 2*timeline.ClaimPatience; time.Sleep(timeline.ClaimInterval) {
+func (r *rivalChecker) servingAddr(addr string) string {
+	for started := time.Now(); time.Since(started) < 2*timeline.ClaimTimeout; time.Sleep(timeline.ClaimInterval) {
 		for at, rival := range r.ask(context.Background()) {
-			if rival.State == timeline.Taken && rival.Serves {
+			if rival.State == timeline.RivalPrevails && rival.Serves {
 				return at
 			}
 		}
@@ -92,14 +92,14 @@ func (r *rivals) serving(addr string) string {
 }
 
 // addrs returns the client addresses at which nodes of other timelines may run.
-func (r *rivals) addrs() (addrs []string) {
+func (r *rivalChecker) addrs() (addrs []string) {
 	r.machine.View(func(st *store.Store) { addrs = timeline.Rivals(st, r.id.Origin) })
 	return slices.DeleteFunc(addrs, func(addr string) bool { return address.Check(addr) != nil })
 }
 
 // ask asks all rivals at the same time who they are. The keys of the result
 // are their addresses.
-func (r *rivals) ask(ctx context.Context) map[string]timeline.Rival {
+func (r *rivalChecker) ask(ctx context.Context) map[string]timeline.Rival {
 	self := r.self()
 	addrs := r.addrs()
 	var wg sync.WaitGroup
@@ -109,9 +109,9 @@ func (r *rivals) ask(ctx context.Context) map[string]timeline.Rival {
 		wg.Go(func() {
 			var found timeline.Rival
 			if who, err := r.askOne(ctx, addr); err != nil {
-				found.State = timeline.Unclear
+				found.State = timeline.RivalUnclear
 			} else if who != nil {
-				found = self.Evaluate(who)
+				found = self.Classify(who)
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -124,8 +124,8 @@ func (r *rivals) ask(ctx context.Context) map[string]timeline.Rival {
 
 // askOne returns nil if no program listens at addr. A node that is loading its
 // data already listens, and responds later.
-func (r *rivals) askOne(ctx context.Context, addr string) (*doozerpb.WhoResponse, error) {
-	r.cfg.Network.Prepare(ctx, addr)
+func (r *rivalChecker) askOne(ctx context.Context, addr string) (*doozerpb.WhoResponse, error) {
+	r.cfg.Network.Resolve(ctx, addr)
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := r.cfg.Network.Dial(dialing, addr)
@@ -136,10 +136,10 @@ func (r *rivals) askOne(ctx context.Context, addr string) (*doozerpb.WhoResponse
 	return r.whoAt(ctx, addr, r.cfg.Keys.Dial())
 }
 
-// serveLent is like serveWho, but the port stays open afterwards. Otherwise a rival could
+// serveWhoKeepingPort is like serveWho, but the port stays open afterwards. Otherwise a rival could
 // conclude that this node is not running.
-func (m *Member) serveLent(clients *ports.Port, r *doozerpb.WhoResponse) (stop func()) {
-	lis := lentListener{clients}
+func (m *Member) serveWhoKeepingPort(clients *ports.Port, r *doozerpb.WhoResponse) (stop func()) {
+	lis := keepOpenListener{clients}
 	stopServer := m.serveWho(lis, r)
 	return func() {
 		stopServer()
@@ -147,16 +147,16 @@ func (m *Member) serveLent(clients *ports.Port, r *doozerpb.WhoResponse) (stop f
 	}
 }
 
-// lentListener is a listener that stays open when its user closes it.
-type lentListener struct{ *ports.Port }
+// keepOpenListener is a listener that stays open when its user closes it.
+type keepOpenListener struct{ *ports.Port }
 
 // Close makes Accept return.
-func (l lentListener) Close() error {
+func (l keepOpenListener) Close() error {
 	l.setDeadline(time.Unix(1, 0))
 	return nil
 }
 
-func (l lentListener) setDeadline(t time.Time) {
+func (l keepOpenListener) setDeadline(t time.Time) {
 	if lis, ok := l.Listener.(interface{ SetDeadline(time.Time) error }); ok {
 		_ = lis.SetDeadline(t) // fails only if the listener is closed
 	}
@@ -164,13 +164,13 @@ func (l lentListener) setDeadline(t time.Time) {
 
 // run looks for other timelines that are served, for example after a network partition. It
 // stops the node if a newer one is served, and returns when ctx is done.
-func (r *rivals) run(ctx context.Context) {
+func (r *rivalChecker) run(ctx context.Context) {
 	ticker := time.NewTicker(timeline.CheckInterval)
 	defer ticker.Stop()
 	for {
-		newer, serving := timeline.Check(r.ask(ctx))
+		newer, serving := timeline.CheckRivals(r.ask(ctx))
 		if newer != "" {
-			r.cfg.Fail(r.past.Supersede("the node at " + newer + " continues this cluster after a later restore or recovery"))
+			r.cfg.Fail(r.runs.Supersede("the node at " + newer + " continues this cluster after a later restore or recovery"))
 			return
 		}
 		warning := ""
@@ -178,7 +178,7 @@ func (r *rivals) run(ctx context.Context) {
 			warning = "another timeline of this cluster is served at " + strings.Join(serving, ", ") +
 				": stop these nodes, and let them join with empty data directories"
 		}
-		if old := r.served.Swap(&warning); warning != "" && (old == nil || *old != warning) {
+		if old := r.warning.Swap(&warning); warning != "" && (old == nil || *old != warning) {
 			r.log.Error(warning, "epoch", r.epoch())
 		}
 		select {
@@ -191,7 +191,7 @@ func (r *rivals) run(ctx context.Context) {
 
 // TimelineWarning names the rivals that serve another timeline, or returns "".
 func (m *Member) TimelineWarning() string {
-	if w := m.rivals.served.Load(); w != nil {
+	if w := m.rivals.warning.Load(); w != nil {
 		return *w
 	}
 	return ""

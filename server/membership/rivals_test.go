@@ -11,7 +11,7 @@ func TestPortAfterClaim(t *testing.T) {
 	m := newMember()
 	lis := openPort(t, m)
 	for i := range 50 {
-		stop := m.serveLent(lis, nil)
+		stop := m.serveWhoKeepingPort(lis, nil)
 		stop()
 		caller, err := net.Dial("tcp", lis.Addr().String())
 		if err != nil {

@@ -15,20 +15,20 @@ import (
 	"github.com/doozer-store/doozer/server/ctl"
 )
 
-// seekAttempts is the number of attempts after which a node without a leader logs a
+// discoveryAttempts is the number of attempts after which a node without a leader logs a
 // warning, and asks other nodes even if it is connected to all peers.
-const seekAttempts = 10
+const discoveryAttempts = 10
 
 // errUnreachable means that a peer can't reach this node, although this node can
 // reach the peer.
 var errUnreachable = errors.New("another node can't reach this one")
 
-// seek finds the other nodes after several, or all, of them have moved. While this
+// discoverPeers finds the other nodes after several, or all, of them have moved. While this
 // node has no contact with a leader and is not connected to all peers, it asks its
 // connected peers and the addresses in --join for the addresses of all nodes. It
 // then dials these nodes as peers. That way, both sides authenticate each other and
 // learn the other's address. seek returns when ctx is done.
-func (m *Member) seek(ctx context.Context) {
+func (m *Member) discoverPeers(ctx context.Context) {
 	var given []string
 	if m.cfg.Join != "" {
 		given, _ = address.ParseJoin(m.cfg.Join) // validated before
@@ -52,7 +52,7 @@ func (m *Member) seek(ctx context.Context) {
 		}
 		attempts++
 		reached, all := m.connectedPeers()
-		if all && attempts%seekAttempts != 0 {
+		if all && attempts%discoveryAttempts != 0 {
 			continue
 		}
 		targets := slices.Concat(given, reached)
@@ -63,12 +63,12 @@ func (m *Member) seek(ctx context.Context) {
 		}
 		wg.Wait()
 		answers := func(err error) bool { return err == nil || errors.Is(err, errUnreachable) }
-		if attempts == seekAttempts && len(given) == 0 && !slices.ContainsFunc(errs, answers) {
+		if attempts == discoveryAttempts && len(given) == 0 && !slices.ContainsFunc(errs, answers) {
 			m.log.Warn("no other node answers at its known address; if they have moved, add --join HOST:PORT with the client address of one of them")
 		}
 		for i, err := range errs {
 			late := errors.Is(err, errUnreachable)
-			if err == nil || ctx.Err() != nil || logged[targets[i]+err.Error()] || late && attempts < seekAttempts || !late && i >= len(given) {
+			if err == nil || ctx.Err() != nil || logged[targets[i]+err.Error()] || late && attempts < discoveryAttempts || !late && i >= len(given) {
 				continue
 			}
 			logged[targets[i]+err.Error()] = true
@@ -145,7 +145,7 @@ func (m *Member) sameCluster(r *doozerpb.WhoResponse) error {
 	own := m.id.BootstrapID()
 	id, theirs := r.GetHeader().GetNode(), r.GetHeader().GetClusterId()
 	is := hexOf(r.GetIncarnation())
-	recorded, ok := m.file(ctl.Path(id, "incarnation"))
+	recorded, ok := m.readFile(ctl.Path(id, "incarnation"))
 	switch {
 	case len(r.GetBootstrapId()) == 0:
 		return errors.New("the node there does not name its cluster: it is about to join one")
@@ -173,7 +173,7 @@ func (m *Member) updatePeer(id uint64, name, addr string) {
 // wrongAddress returns a remedy if another node reaches this one but can't be
 // reached at its known address. Otherwise it returns "".
 func (m *Member) wrongAddress(id uint64) string {
-	if !m.transport.Misplaced(id) {
+	if !m.transport.AddrSeemsWrong(id) {
 		return ""
 	}
 	at := m.roster.Get(id)

@@ -27,7 +27,7 @@ const setUpWait = 5 * time.Second
 func (m *Member) IsSetUp() bool { return m.hasID() && m.machine.Level() >= store.OldestServed }
 
 func (m *Member) hasID() bool {
-	_, ok := m.file(idFile)
+	_, ok := m.readFile(idFile)
 	return ok
 }
 
@@ -38,7 +38,7 @@ func (m *Member) HasData() bool {
 	if m.hasData.Load() {
 		return true
 	}
-	incarnation, _ := m.file(ctl.Path(m.id.ID, "incarnation"))
+	incarnation, _ := m.readFile(ctl.Path(m.id.ID, "incarnation"))
 	admitted := !m.id.Joined() || incarnation == m.id.Incarnation
 	if !admitted || !m.IsSetUp() {
 		return false
@@ -64,7 +64,7 @@ func (r *registrar) setUp(ctx context.Context) error {
 	if missing := r.unpublished(); missing != "" && time.Since(r.setUpSince) < setUpWait {
 		return errors.New("waiting for the files of " + missing)
 	}
-	if err := r.raise(ctx); err != nil {
+	if err := r.raiseLevel(ctx); err != nil {
 		return err
 	}
 	if err := r.configure(ctx); err != nil { // the files permit more settings
@@ -85,7 +85,7 @@ func (r *registrar) setUp(ctx context.Context) error {
 func (r *registrar) unpublished() string {
 	var names []string
 	for _, id := range r.id.Voters() {
-		if _, ok := r.file(ctl.Path(id, "name")); !ok {
+		if _, ok := r.readFile(ctl.Path(id, "name")); !ok {
 			names = append(names, r.roster.Name(id))
 		}
 	}

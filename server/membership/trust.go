@@ -18,52 +18,52 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// trust decides which peers may connect to this node.
-type trust struct {
+// peerAuthorizer decides which peers may connect to this node.
+type peerAuthorizer struct {
 	*Member
-	duplicates *duplicates
-	diverged   atomic.Pointer[error] // why this node no longer belongs to its cluster; nil if it does
+	duplicates  *duplicateDetector
+	divergedErr atomic.Pointer[error] // why this node no longer belongs to its cluster; nil if it does
 }
 
 // authorize accepts or refuses a peer, based on its hello. Until the cluster is
 // founded, it accepts any plausible peer. The transport calls it again for all
 // peers when the cluster is founded.
-func (t *trust) authorize(h *peerpb.Hello, by credentials.AuthInfo) error {
-	if err := t.checkKey(h, by); err != nil {
+func (pa *peerAuthorizer) authorize(h *peerpb.Hello, by credentials.AuthInfo) error {
+	if err := pa.checkKey(h, by); err != nil {
 		return err
 	}
-	own := t.id.BootstrapID()
+	own := pa.id.BootstrapID()
 	if !bytes.Equal(h.GetBootstrapId(), own[:]) {
 		remedy := "check --cluster on both nodes"
-		if t.founded.Load() {
-			remedy = "to add it to the cluster of " + t.id.Name + ", start it with an empty data directory and --join " + t.cfg.Addrs.Advertise
+		if pa.founded.Load() {
+			remedy = "to add it to the cluster of " + pa.id.Name + ", start it with an empty data directory and --join " + pa.cfg.Addrs.Advertise
 		}
-		return fmt.Errorf("node %s belongs to a cluster with other members than %s: %s", h.GetName(), t.roster.Names(), remedy)
+		return fmt.Errorf("node %s belongs to a cluster with other members than %s: %s", h.GetName(), pa.roster.Names(), remedy)
 	}
 	if len(h.GetIncarnation()) != 16 {
 		return errors.New("hello lacks an incarnation")
 	}
 	if h.GetPast() == nil {
 		// A final refusal could make the old nodes exit, although they may be a majority.
-		return fmt.Errorf("%w: %w", transport.ErrLater, tooOld(h.GetName(), h.GetVersion()))
+		return fmt.Errorf("%w: %w", transport.ErrTryAgain, tooOldError(h.GetName(), h.GetVersion()))
 	}
-	if !t.founded.Load() {
+	if !pa.founded.Load() {
 		return nil
 	}
-	if err := t.diverged.Load(); err != nil {
+	if err := pa.divergedErr.Load(); err != nil {
 		return *err
 	}
-	if t.isOtherCluster(h.GetClusterId()) {
-		return fmt.Errorf("node %s belongs to cluster %x, this node to cluster %x", h.GetName(), h.GetClusterId(), t.clusterID())
+	if pa.isOtherCluster(h.GetClusterId()) {
+		return fmt.Errorf("node %s belongs to cluster %x, this node to cluster %x", h.GetName(), h.GetClusterId(), pa.clusterID())
 	}
 	// Such a node stops at the entry that raised the level. But if it needs a snapshot, it
 	// would never get there.
-	if level, speaks := t.machine.Level(), max(2, int(h.GetLevel())); speaks < level {
+	if level, speaks := pa.machine.Level(), max(2, int(h.GetLevel())); speaks < level {
 		return fmt.Errorf("the cluster has level %d, and node %s speaks up to level %d: use a newer doozerd than %s",
 			level, h.GetName(), speaks, h.GetVersion())
 	}
-	isNew := t.clusterID() == nil // before checkPeer, because the id may arrive meanwhile
-	err := t.checkPeer(h.GetFrom(), h.GetName(), h.GetIncarnation(), h.GetPast(), t.transport.Incoming(h.GetFrom()))
+	isNew := pa.clusterID() == nil // before checkPeer, because the id may arrive meanwhile
+	err := pa.checkPeer(h.GetFrom(), h.GetName(), h.GetIncarnation(), h.GetPast(), pa.transport.Incoming(h.GetFrom()))
 	if err != nil && isNew && len(h.GetClusterId()) > 0 {
 		// A node of another cluster must not conclude that its data is lost.
 		return fmt.Errorf("node %s belongs to cluster %x, this node to a new cluster with the same names", h.GetName(), h.GetClusterId())
@@ -73,60 +73,60 @@ func (t *trust) authorize(h *peerpb.Hello, by credentials.AuthInfo) error {
 
 // checkKey returns an error unless the caller has the key of the peer that its hello
 // names.
-func (t *trust) checkKey(h *peerpb.Hello, by credentials.AuthInfo) error {
-	if t.cfg.Keys == nil {
+func (pa *peerAuthorizer) checkKey(h *peerpb.Hello, by credentials.AuthInfo) error {
+	if pa.cfg.Keys == nil {
 		return nil
 	}
-	p := t.roster.Get(h.GetFrom())
+	p := pa.roster.Get(h.GetFrom())
 	if p.Name == "" {
 		p = datadir.KnownPeer{Name: h.GetName(), Now: h.GetPeerAddr()}
 	}
-	return t.cfg.Keys.CheckPeer(by, p.Name, address.Host(p.Addr()))
+	return pa.cfg.Keys.CheckPeer(by, p.Name, address.Host(p.Addr()))
 }
 
-// tooOld returns the error for a peer that does not report the runs of its data directory.
+// tooOldError returns the error for a peer that does not report the runs of its data directory.
 // Without them, nothing would show that it has lost data.
-func tooOld(name, version string) error {
+func tooOldError(name, version string) error {
 	return fmt.Errorf("node %s runs doozerd %s, which is too old to run beside this one: "+
 		"stop all nodes and upgrade them together", name, version)
 }
 
 // checkConnected accepts or refuses the peer that answered this node's own hello.
-func (t *trust) checkConnected(id uint64) error {
-	p, ok := t.transport.Peer(id)
+func (pa *peerAuthorizer) checkConnected(id uint64) error {
+	p, ok := pa.transport.Peer(id)
 	if !ok || len(p.Incarnation) != 16 {
 		return nil
 	}
-	return t.checkPeer(id, p.Name, p.Incarnation, p.Past, nil)
+	return pa.checkPeer(id, p.Name, p.Incarnation, p.RunHistory, nil)
 }
 
 // checkPeer decides whether a peer still has the data directory that it had before,
 // and saves its current run. open is the hello of another process with the same id
 // that has a stream open to this node, or nil.
-func (t *trust) checkPeer(id uint64, name string, incarnation []byte, of *peerpb.Past, open *peerpb.Hello) error {
-	if err := t.checkIncarnation(id, name, incarnation); err != nil {
-		return t.reportTrouble(id, err)
+func (pa *peerAuthorizer) checkPeer(id uint64, name string, incarnation []byte, of *peerpb.Past, open *peerpb.Hello) error {
+	if err := pa.checkIncarnation(id, name, incarnation); err != nil {
+		return pa.reportTrouble(id, err)
 	}
 	is := hexOf(incarnation)
-	if run, forgotten := t.past.Check(id, is, of); forgotten {
-		return t.reportTrouble(id, fmt.Errorf("node %s uses an older copy of its data directory, or a copy that another process uses too: %w; %s",
-			name, &transport.ForgottenRun{Number: run.Run, ID: uint64(run.ID)}, remedyOldCopy))
+	if run, forgotten := pa.runs.CheckPeer(id, is, of); forgotten {
+		return pa.reportTrouble(id, fmt.Errorf("node %s uses an older copy of its data directory, or a copy that another process uses too: %w; %s",
+			name, &transport.MissingRunError{Number: run.Run, ID: uint64(run.ID)}, remedyOldCopy))
 	}
-	if err := t.duplicates.check(id, name, of, open); err != nil {
+	if err := pa.duplicates.check(id, name, of, open); err != nil {
 		return err
 	}
-	if err := t.past.RecordPeer(id, is, of); err != nil {
+	if err := pa.runs.RecordPeer(id, is, of); err != nil {
 		// The disk of this node may be full. That must not keep a restarted peer
 		// out of the cluster.
-		t.log.Error("can't save the latest run of a peer", "peer", id, "err", err)
+		pa.log.Error("can't save the latest run of a peer", "peer", id, "err", err)
 	}
 	return nil
 }
 
 // reportTrouble saves a problem with a peer for the status, and returns it.
-func (t *trust) reportTrouble(id uint64, err error) error {
-	if !errors.Is(err, transport.ErrLater) && t.transport.Incoming(id) == nil {
-		t.setTrouble(id, err.Error())
+func (pa *peerAuthorizer) reportTrouble(id uint64, err error) error {
+	if !errors.Is(err, transport.ErrTryAgain) && pa.transport.Incoming(id) == nil {
+		pa.setTrouble(id, err.Error())
 	}
 	return err
 }
@@ -134,16 +134,16 @@ func (t *trust) reportTrouble(id uint64, err error) error {
 // checkIncarnation compares the incarnation of a peer with the one in /ctl and with
 // the one at first contact. A node without its old data has forgotten its votes and
 // acknowledged entries, so it must not return under the old id.
-func (t *trust) checkIncarnation(id uint64, name string, incarnation []byte) error {
+func (pa *peerAuthorizer) checkIncarnation(id uint64, name string, incarnation []byte) error {
 	lost := fmt.Errorf("node %s: the data directory was emptied or replaced; "+
-		"mount the disk of the node's last run, or empty the directory and start with --join %s", name, t.cfg.Addrs.Advertise)
-	if recorded, ok := t.file(ctl.Path(id, "incarnation")); ok && recorded != hexOf(incarnation) {
+		"mount the disk of the node's last run, or empty the directory and start with --join %s", name, pa.cfg.Addrs.Advertise)
+	if recorded, ok := pa.readFile(ctl.Path(id, "incarnation")); ok && recorded != hexOf(incarnation) {
 		return lost
 	}
-	same, err := t.incarnations.Check(id, incarnation)
+	same, err := pa.incarnations.Check(id, incarnation)
 	if err != nil {
-		t.log.Error("can't accept a peer, because its incarnation can't be saved", "err", err)
-		return fmt.Errorf("%w: %v", transport.ErrLater, err)
+		pa.log.Error("can't accept a peer, because its incarnation can't be saved", "err", err)
+		return fmt.Errorf("%w: %v", transport.ErrTryAgain, err)
 	}
 	if !same {
 		return lost
@@ -153,35 +153,35 @@ func (t *trust) checkIncarnation(id uint64, name string, incarnation []byte) err
 
 // authorizeUnknown accepts or refuses a caller that is not a known peer. The caller
 // was either just admitted or removed.
-func (t *trust) authorizeUnknown(h *peerpb.Hello, by credentials.AuthInfo) error {
-	own := t.id.BootstrapID()
-	if !t.founded.Load() || !bytes.Equal(h.GetBootstrapId(), own[:]) {
-		return t.authorize(h, by)
+func (pa *peerAuthorizer) authorizeUnknown(h *peerpb.Hello, by credentials.AuthInfo) error {
+	own := pa.id.BootstrapID()
+	if !pa.founded.Load() || !bytes.Equal(h.GetBootstrapId(), own[:]) {
+		return pa.authorize(h, by)
 	}
-	if err := t.checkKey(h, by); err != nil {
+	if err := pa.checkKey(h, by); err != nil {
 		return err
 	}
-	if t.isOtherCluster(h.GetClusterId()) {
-		return fmt.Errorf("node %s belongs to cluster %x, this one to cluster %x", h.GetName(), h.GetClusterId(), t.clusterID())
+	if pa.isOtherCluster(h.GetClusterId()) {
+		return fmt.Errorf("node %s belongs to cluster %x, this one to cluster %x", h.GetName(), h.GetClusterId(), pa.clusterID())
 	}
 	var last uint64
 	var files []*ctl.Node
 	var why string
-	t.machine.View(func(st *store.Store) {
+	pa.machine.View(func(st *store.Store) {
 		files = ctl.Nodes(st)
-		last = ctl.LastID(st, files, t.consensus.Members())
+		last = ctl.LastID(st, files, pa.consensus.Members())
 		why = ctl.RemovalReason(st, h.GetFrom())
 	})
 	listed := false
 	for _, f := range files {
 		if f.ID == h.GetFrom() {
-			t.updatePeer(f.ID, f.Name, f.PeerAddr)
+			pa.updatePeer(f.ID, f.Name, f.PeerAddr)
 			return nil
 		}
-		listed = listed || f.ID == t.id.ID && t.isListed(f)
+		listed = listed || f.ID == pa.id.ID && pa.isListed(f)
 	}
 	if h.GetFrom() > last || !listed {
-		return fmt.Errorf("%w: node %d is not known here yet", transport.ErrLater, h.GetFrom())
+		return fmt.Errorf("%w: node %d is not known here yet", transport.ErrTryAgain, h.GetFrom())
 	}
 	return fmt.Errorf("node %s (id %d) %s%s; to join again, start it with an empty data directory and --join",
 		h.GetName(), h.GetFrom(), datadir.RemovedText, why)
@@ -192,38 +192,40 @@ func (t *trust) authorizeUnknown(h *peerpb.Hello, by credentials.AuthInfo) error
 // connection has not been closed yet.
 const duplicateAfter = 10 * time.Second
 
-// duplicates detects two processes that run under the same node id.
-type duplicates struct {
+// duplicateDetector detects two processes that run under the same node id.
+type duplicateDetector struct {
 	mu    sync.Mutex
-	since map[uint64]duplicate
+	since map[uint64]duplicateRun
 }
 
-type duplicate struct {
+type duplicateRun struct {
 	run uint64
 	at  time.Time
 }
 
-func newDuplicates() *duplicates { return &duplicates{since: map[uint64]duplicate{}} }
+func newDuplicateDetector() *duplicateDetector {
+	return &duplicateDetector{since: map[uint64]duplicateRun{}}
+}
 
 // check refuses a process that calls while another process with the same id has a
 // stream open. The refusal is temporary at first, and final if the other process is
 // still connected after duplicateAfter.
-func (t *duplicates) check(id uint64, name string, of *peerpb.Past, open *peerpb.Hello) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (d *duplicateDetector) check(id uint64, name string, of *peerpb.Past, open *peerpb.Hello) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	now, other := lastRun(of), lastRun(open.GetPast())
 	if now == 0 || other == 0 || now == other {
-		delete(t.since, id)
+		delete(d.since, id)
 		return nil
 	}
-	first := t.since[id]
+	first := d.since[id]
 	if first.run != now {
-		first = duplicate{now, time.Now()}
-		t.since[id] = first
+		first = duplicateRun{now, time.Now()}
+		d.since[id] = first
 	}
 	err := fmt.Errorf("another process already runs as node %s, on a copy of this data directory; stop the process that was started last", name)
 	if time.Since(first.at) < duplicateAfter {
-		return fmt.Errorf("%w: %w", transport.ErrLater, err)
+		return fmt.Errorf("%w: %w", transport.ErrTryAgain, err)
 	}
 	return err
 }

@@ -17,11 +17,11 @@ func TestUnknownCaller(t *testing.T) {
 		m.write(ctl.LastIDFile, "9")
 		own := m.id.BootstrapID()
 		hello := &peerpb.Hello{From: 8, Name: "x", BootstrapId: own[:]}
-		if err := m.trust.authorizeUnknown(hello, nil); !errors.Is(err, transport.ErrLater) {
+		if err := m.authorizer.authorizeUnknown(hello, nil); !errors.Is(err, transport.ErrTryAgain) {
 			t.Errorf("a node whose own files are missing: %v", err)
 		}
 		m.write(ctl.Path(1, "incarnation"), m.id.Incarnation)
-		if err := m.trust.authorizeUnknown(hello, nil); err == nil || errors.Is(err, transport.ErrLater) {
+		if err := m.authorizer.authorizeUnknown(hello, nil); err == nil || errors.Is(err, transport.ErrTryAgain) {
 			t.Errorf("a node with the current state: %v", err)
 		}
 	})
@@ -34,7 +34,7 @@ func TestEarlyCallerGetsItsName(t *testing.T) {
 		m.write(ctl.Path(4, "name"), "d")
 		m.write(ctl.Path(4, "peer-addr"), "127.9.9.4:8056")
 		own := m.id.BootstrapID()
-		err := m.trust.authorizeUnknown(&peerpb.Hello{From: 4, Name: "d", BootstrapId: own[:]}, nil)
+		err := m.authorizer.authorizeUnknown(&peerpb.Hello{From: 4, Name: "d", BootstrapId: own[:]}, nil)
 		if name := m.roster.Name(4); err != nil || name != "d" {
 			t.Errorf("the link expects the key of %q, want d; error: %v", name, err)
 		}
@@ -53,7 +53,7 @@ func TestRefusedHellos(t *testing.T) {
 			{&peerpb.Hello{BootstrapId: own[:], From: 3, Name: "c", Version: "v0", Incarnation: make([]byte, 16)},
 				"node c runs doozerd v0, which is too old", true},
 		} {
-			if err := m.trust.authorize(c.hello, nil); err == nil || !strings.Contains(err.Error(), c.want) || errors.Is(err, transport.ErrLater) != c.later {
+			if err := m.authorizer.authorize(c.hello, nil); err == nil || !strings.Contains(err.Error(), c.want) || errors.Is(err, transport.ErrTryAgain) != c.later {
 				t.Errorf("%v: %v, want %q", c.hello, err, c.want)
 			}
 		}
@@ -66,7 +66,7 @@ func TestRefusedHellos(t *testing.T) {
 func TestTwins(t *testing.T) {
 	past := func(run uint64) *peerpb.Past { return &peerpb.Past{Run: 1, Runs: []uint64{run}} }
 	open := &peerpb.Hello{Past: past(1)}
-	tw := newDuplicates()
+	tw := newDuplicateDetector()
 	for _, of := range []*peerpb.Past{nil, past(1)} {
 		if err := tw.check(2, "b", of, open); err != nil {
 			t.Errorf("%v: %v", of, err)
@@ -75,16 +75,16 @@ func TestTwins(t *testing.T) {
 	if err := tw.check(2, "b", past(2), nil); err != nil {
 		t.Errorf("without an open connection: %v", err)
 	}
-	if err := tw.check(2, "b", past(2), open); !errors.Is(err, transport.ErrLater) {
+	if err := tw.check(2, "b", past(2), open); !errors.Is(err, transport.ErrTryAgain) {
 		t.Errorf("at first: %v", err)
 	}
 	first := tw.since[2]
 	first.at = first.at.Add(-duplicateAfter)
 	tw.since[2] = first
-	if err := tw.check(2, "b", past(2), open); err == nil || errors.Is(err, transport.ErrLater) {
+	if err := tw.check(2, "b", past(2), open); err == nil || errors.Is(err, transport.ErrTryAgain) {
 		t.Errorf("after a while: %v", err)
 	}
-	if err := tw.check(2, "b", past(3), open); !errors.Is(err, transport.ErrLater) {
+	if err := tw.check(2, "b", past(3), open); !errors.Is(err, transport.ErrTryAgain) {
 		t.Errorf("a third process: %v", err)
 	}
 }

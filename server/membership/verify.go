@@ -25,14 +25,14 @@ const verifyWindow = 64
 // without new entries are at the same index, so this covers the last change before a pause.
 const announceEvery = 10 * time.Second
 
-// verifier compares this node's state with the state of its peers. All nodes
+// hashVerifier compares this node's state with the state of its peers. All nodes
 // exchange a hash of their state at the same log indexes. If a majority agrees on a
 // hash that differs from this node's, this node is wrong: it stops serving
 // for good, and logs where the difference is.
-type verifier struct {
+type hashVerifier struct {
 	*Member
-	// suspects receives comparisons in which this node was outvoted.
-	suspects chan suspect
+	// mismatches receives comparisons in which this node was outvoted.
+	mismatches chan hashMismatch
 	// voters holds the ids of the nodes whose majority decides.
 	voters atomic.Pointer[[]uint64]
 
@@ -47,16 +47,16 @@ type fingerprint struct {
 	hash uint64
 }
 
-// suspect is a log index at which this node differs from a majority.
-type suspect struct {
+// hashMismatch is a log index at which this node differs from a majority.
+type hashMismatch struct {
 	index uint64
 	peer  uint64 // a member of that majority
 	// ours and theirs are the two states at that index.
 	ours, theirs fingerprint
 }
 
-func newVerifier(m *Member, voters []uint64) *verifier {
-	v := &verifier{Member: m, suspects: make(chan suspect, 1), hashes: map[uint64]map[uint64]fingerprint{}}
+func newHashVerifier(m *Member, voters []uint64) *hashVerifier {
+	v := &hashVerifier{Member: m, mismatches: make(chan hashMismatch, 1), hashes: map[uint64]map[uint64]fingerprint{}}
 	v.voters.Store(&voters)
 	return v
 }
@@ -67,7 +67,7 @@ func (m *Member) OnHash(index uint64, rev int64, hash uint64) {
 	m.verifier.record(m.id.ID, index, rev, hash)
 }
 
-func (v *verifier) record(node, index uint64, rev int64, hash uint64) {
+func (v *hashVerifier) record(node, index uint64, rev int64, hash uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	at := v.hashes[index]
@@ -90,7 +90,7 @@ func (v *verifier) record(node, index uint64, rev int64, hash uint64) {
 	maps.DeleteFunc(votes, func(id uint64, _ fingerprint) bool { return !slices.Contains(voters, id) })
 	if peer := outvoted(votes, mine, len(voters)); peer != 0 {
 		select {
-		case v.suspects <- suspect{index, peer, mine, at[peer]}:
+		case v.mismatches <- hashMismatch{index, peer, mine, at[peer]}:
 		default: // one suspect is enough
 		}
 	}
@@ -114,7 +114,7 @@ func outvoted(at map[uint64]fingerprint, mine fingerprint, members int) uint64 {
 
 // run announces the node's state until it is outvoted, and then quarantines it. It also
 // returns when ctx is done.
-func (v *verifier) run(ctx context.Context) {
+func (v *hashVerifier) run(ctx context.Context) {
 	ticker := time.NewTicker(announceEvery)
 	defer ticker.Stop()
 	for {
@@ -123,7 +123,7 @@ func (v *verifier) run(ctx context.Context) {
 			return
 		case <-ticker.C:
 			v.announce()
-		case s := <-v.suspects:
+		case s := <-v.mismatches:
 			v.quarantine(ctx, s)
 			return
 		}
@@ -131,7 +131,7 @@ func (v *verifier) run(ctx context.Context) {
 }
 
 // announce sends the hash of the current state to the peers.
-func (v *verifier) announce() {
+func (v *hashVerifier) announce() {
 	index := v.consensus.Applied() // includes entries without commands, unlike the store's
 	var now fingerprint
 	v.machine.View(func(st *store.Store) {
@@ -143,11 +143,11 @@ func (v *verifier) announce() {
 
 // quarantine takes the node out of its cluster. The process keeps running, so that its
 // metrics and errors show the reason.
-func (v *verifier) quarantine(ctx context.Context, s suspect) {
+func (v *hashVerifier) quarantine(ctx context.Context, s hashMismatch) {
 	reason := fmt.Sprintf("at log index %d this node is at rev %d with hash %016x, a majority at rev %d with hash %016x",
 		s.index, s.ours.rev, s.ours.hash, s.theirs.rev, s.theirs.hash)
 	v.machine.SetQuarantine(reason)
-	err := v.past.Change(func(f *datadir.Facts) {
+	err := v.runs.Update(func(f *datadir.RunRecords) {
 		f.Quarantined = true
 		f.Lost = "the node was quarantined: " + reason + "; start it with an empty directory and --join"
 	})
@@ -175,20 +175,20 @@ func (v *verifier) quarantine(ctx context.Context, s suspect) {
 // difference.
 const locateCalls = 256
 
-// difference is a file that differs between two nodes. rev is the lower of its two
+// fileDifference is a file that differs between two nodes. rev is the lower of its two
 // revs. The difference with the lowest rev came first. It can cause differences in
 // files that were written later, at least in their revs.
-type difference struct {
+type fileDifference struct {
 	path string
 	rev  int64
 }
 
 // locate descends into the directories whose hashes differ from the peer's. It
 // returns the path of the first difference, or "" if it can't be determined.
-func (v *verifier) locate(ctx context.Context, peer uint64, rev int64) string {
+func (v *hashVerifier) locate(ctx context.Context, peer uint64, rev int64) string {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	var first *difference
+	var first *fileDifference
 	dirs := []string{"/"}
 	for calls := 0; len(dirs) > 0 && calls < locateCalls; calls++ {
 		dir := dirs[0]
@@ -219,7 +219,7 @@ func (v *verifier) locate(ctx context.Context, peer uint64, rev int64) string {
 
 // differences returns the files of a directory that differ, and the subdirectories
 // that contain differences.
-func differences(dir string, ours, theirs []*peerpb.TreeEntry) (files []difference, dirs []string) {
+func differences(dir string, ours, theirs []*peerpb.TreeEntry) (files []fileDifference, dirs []string) {
 	mine := map[string]*peerpb.TreeEntry{}
 	for _, e := range ours {
 		mine[e.GetName()] = e
@@ -230,18 +230,18 @@ func differences(dir string, ours, theirs []*peerpb.TreeEntry) (files []differen
 		delete(mine, t.GetName())
 		switch {
 		case !ok:
-			files = append(files, difference{name, revOf(t)})
+			files = append(files, fileDifference{name, revOf(t)})
 		case m.GetHash() == t.GetHash() && m.GetIsDir() == t.GetIsDir():
 		case m.GetIsDir() && t.GetIsDir():
 			dirs = append(dirs, name)
 		default:
-			files = append(files, difference{name, min(revOf(m), revOf(t))})
+			files = append(files, fileDifference{name, min(revOf(m), revOf(t))})
 		}
 	}
 	for _, m := range mine {
-		files = append(files, difference{path.Join(dir, m.GetName()), revOf(m)})
+		files = append(files, fileDifference{path.Join(dir, m.GetName()), revOf(m)})
 	}
-	slices.SortFunc(files, func(a, b difference) int { return strings.Compare(a.path, b.path) })
+	slices.SortFunc(files, func(a, b fileDifference) int { return strings.Compare(a.path, b.path) })
 	return files, dirs
 }
 
@@ -255,7 +255,7 @@ func revOf(e *peerpb.TreeEntry) int64 {
 
 // tree returns the hashes of the entries in a directory at rev, or at the current
 // rev if that is lower. It also serves requests of peers.
-func (v *verifier) tree(_ context.Context, dir string, rev int64) ([]*peerpb.TreeEntry, error) {
+func (v *hashVerifier) tree(_ context.Context, dir string, rev int64) ([]*peerpb.TreeEntry, error) {
 	entries, err := v.machine.Tree(dir, rev)
 	if err != nil {
 		return nil, err

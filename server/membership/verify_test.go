@@ -17,7 +17,7 @@ func TestDifferences(t *testing.T) {
 	ours := []*peerpb.TreeEntry{file("a", 1, 1), file("b", 2, 2), dir("c", 3), dir("d", 4), file("e", 5, 5), file("only-ours", 6, 6)}
 	theirs := []*peerpb.TreeEntry{file("a", 1, 1), file("b", 9, 9), dir("c", 3), dir("d", 9), dir("e", 5), file("only-theirs", 7, 7)}
 	files, dirs := differences("/x", ours, theirs)
-	want := []difference{{"/x/b", 2}, {"/x/e", 5}, {"/x/only-ours", 6}, {"/x/only-theirs", 7}}
+	want := []fileDifference{{"/x/b", 2}, {"/x/e", 5}, {"/x/only-ours", 6}, {"/x/only-theirs", 7}}
 	if !slices.Equal(files, want) || !slices.Equal(dirs, []string{"/x/d"}) {
 		t.Errorf("files %v, directories %v; want %v and /x/d", files, dirs, want)
 	}

@@ -21,15 +21,15 @@ const (
 	maxChunk = 64 << 10
 )
 
-// Suits reports whether Marshal should encode a message of size bytes with that many values.
-func Suits(size, values int) bool {
+// IsWorthwhile reports whether Marshal should encode a message of size bytes with that many values.
+func IsWorthwhile(size, values int) bool {
 	return size >= largeMessage || size/largeValue >= max(values, 1)
 }
 
-// SuitsMessage is Suits for m. It assumes a value in each element of a list.
-func SuitsMessage(m proto.Message) bool {
+// IsWorthwhileFor is Suits for m. It assumes a value in each element of a list.
+func IsWorthwhileFor(m proto.Message) bool {
 	size := proto.Size(m)
-	return size >= largeValue && Suits(size, countElements(m.ProtoReflect(), size/largeValue))
+	return size >= largeValue && IsWorthwhile(size, countElements(m.ProtoReflect(), size/largeValue))
 }
 
 // countElements counts the elements of all lists of messages in m. It may stop beyond limit.

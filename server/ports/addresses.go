@@ -20,7 +20,7 @@ const DefaultListen = "127.0.0.1:8046"
 // here may not be reachable from elsewhere.
 func DialAddr(given string, lis net.Listener) string {
 	host, _, _ := net.SplitHostPort(given) // validated before
-	if address.IsAny(host) {
+	if address.IsUnspecified(host) {
 		return lis.Addr().String()
 	}
 	_, port, _ := net.SplitHostPort(lis.Addr().String())
@@ -31,7 +31,7 @@ func DialAddr(given string, lis net.Listener) string {
 // node's address in --cluster. A node that joined, a single node that others may
 // join, and a node that has moved to another machine derive it from their client port
 // instead.
-func (n Network) ChoosePeerListen(o *address.Own, id *datadir.Identity, cluster string) {
+func (n Network) ChoosePeerListen(o *address.NodeAddrs, id *datadir.Identity, cluster string) {
 	own := id.Addresses[id.Name]
 	joined := id.Joined() && !id.Inherited
 	if joined {
@@ -47,7 +47,7 @@ func (n Network) ChoosePeerListen(o *address.Own, id *datadir.Identity, cluster 
 // ListenAsFirstMember sets the PeerListen of a node that joins or has joined, if it
 // is missing. It uses the address that --cluster has for the node's name, unless
 // that belongs to another machine.
-func (n Network) ListenAsFirstMember(o *address.Own, cluster, name string) error {
+func (n Network) ListenAsFirstMember(o *address.NodeAddrs, cluster, name string) error {
 	if cluster == "" || o.PeerListen != "" {
 		return nil
 	}
@@ -60,9 +60,9 @@ func (n Network) ListenAsFirstMember(o *address.Own, cluster, name string) error
 
 // Advertise sets the addresses in o that flags leave open. clients and peers are the
 // addresses of the listeners.
-func (n Network) Advertise(o *address.Own, id *datadir.Identity, cluster, clients, peers string) {
+func (n Network) Advertise(o *address.NodeAddrs, id *datadir.Identity, cluster, clients, peers string) {
 	o.Advertise = cmp.Or(o.Advertise, clients)
-	h := address.Home{Given: id.Addresses[id.Name], Listened: id.Listened, Dialled: id.Dialled(), Current: cluster != ""}
+	h := address.ClusterEntry{Given: id.Addresses[id.Name], Listened: id.Listened, PeersDialIt: id.Dialled(), FlagIsSet: cluster != ""}
 	if o.AdvertisePeers(h, peers) {
 		n.Log.Warn("--peer-listen has changed, but the other nodes still dial this node's address in --cluster; "+
 			"if that does not lead here, add --peer-advertise HOST:PORT",
@@ -82,7 +82,7 @@ func (n Network) isElsewhere(addr string) bool {
 
 // WarnLoopback warns if a node of a cluster on several machines advertises a
 // loopback address to clients.
-func (n Network) WarnLoopback(o *address.Own, id *datadir.Identity) {
+func (n Network) WarnLoopback(o *address.NodeAddrs, id *datadir.Identity) {
 	elsewhere := slices.ContainsFunc(slices.Collect(maps.Values(id.Addresses)), func(addr string) bool { return !address.IsLoopback(addr) })
 	if elsewhere && address.IsLoopback(o.Advertise) {
 		n.Log.Warn("clients on other machines can't reach this node, which advertises a loopback address; "+

@@ -45,7 +45,7 @@ func TestTellLoopback(t *testing.T) {
 	} {
 		var log output.Buffer
 		n := Network{Log: slog.New(slog.NewTextHandler(&log, nil))}
-		n.WarnLoopback(&address.Own{Advertise: c.clients}, &datadir.Identity{Addresses: map[string]string{"b": c.peers}})
+		n.WarnLoopback(&address.NodeAddrs{Advertise: c.clients}, &datadir.Identity{Addresses: map[string]string{"b": c.peers}})
 		if (log.String() != "") != c.want {
 			t.Errorf("clients dial %s, a peer is at %s: logged %q", c.clients, c.peers, log.String())
 		}
@@ -91,7 +91,7 @@ func TestToldPeers(t *testing.T) {
 					t.Fatal(err)
 				}
 				id.Ready = strings.Contains(id.Addresses["a"], "192.0.2.")
-				o := address.Own{Listen: cfg.Listen, PeerListen: cfg.PeerListen}
+				o := address.NodeAddrs{Listen: cfg.Listen, PeerListen: cfg.PeerListen}
 				n := Network{Log: slog.New(slog.NewTextHandler(&logs, nil))}
 				n.ChoosePeerListen(&o, id, cfg.Cluster)
 				n.Advertise(&o, id, cfg.Cluster, c.clients, o.PeerListen)

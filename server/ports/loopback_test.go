@@ -14,10 +14,10 @@ import (
 	"github.com/doozer-store/doozer/server/address"
 )
 
-// resolvingTo is a network in which every host has the given IP address.
-type resolvingTo string
+// fixedIPNetwork is a network in which every host has the given IP address.
+type fixedIPNetwork string
 
-func (ip resolvingTo) Listen(addr string) (net.Listener, error) {
+func (ip fixedIPNetwork) Listen(addr string) (net.Listener, error) {
 	host, port := address.Split(addr)
 	at := &net.TCPAddr{Port: port}
 	if host != "" {
@@ -26,7 +26,7 @@ func (ip resolvingTo) Listen(addr string) (net.Listener, error) {
 	return idleListener{addr: at}, nil
 }
 
-func (resolvingTo) Dial(context.Context, string) (net.Conn, error) {
+func (fixedIPNetwork) Dial(context.Context, string) (net.Conn, error) {
 	return nil, errors.ErrUnsupported
 }
 
@@ -49,7 +49,7 @@ func TestNameOnLoopback(t *testing.T) {
 		kind  Kind
 		keys  bool
 		host  string
-		ip    resolvingTo
+		ip    fixedIPNetwork
 		want  string
 		warns bool
 	}{

@@ -52,8 +52,8 @@ func (n Network) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return n.Custom.Dial(ctx, addr)
 }
 
-// Prepare looks up the host of addr. Call it before a Dial that is not repeated.
-func (n Network) Prepare(ctx context.Context, addr string) {
+// Resolve looks up the host of addr. Call it before a Dial that is not repeated.
+func (n Network) Resolve(ctx context.Context, addr string) {
 	if n.Custom == nil {
 		n.Names.Prepare(ctx, addr)
 	}
@@ -96,11 +96,11 @@ type Port struct {
 	refusals repeatlog.Log
 
 	mu     sync.Mutex
-	recent []caller // accepted in the last HandshakeTimeout
+	recent []recentConn // accepted in the last HandshakeTimeout
 	hungUp bool
 }
 
-type caller struct {
+type recentConn struct {
 	net.Conn
 	since time.Time
 }
@@ -168,12 +168,12 @@ func (p *Port) remember(conn net.Conn) {
 	for old < len(p.recent) && now.Sub(p.recent[old].since) > HandshakeTimeout {
 		old++
 	}
-	p.recent = append(slices.Delete(p.recent, 0, old), caller{conn, now})
+	p.recent = append(slices.Delete(p.recent, 0, old), recentConn{conn, now})
 }
 
-// HangUp closes the connections of the last HandshakeTimeout, and all later ones. A gRPC
+// CloseRecent closes the connections of the last HandshakeTimeout, and all later ones. A gRPC
 // server that stops waits for handshakes, and a silent program never completes one.
-func (p *Port) HangUp() {
+func (p *Port) CloseRecent() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.hungUp = true

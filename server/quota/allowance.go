@@ -31,5 +31,5 @@ func (a *Allowance) covers(n int) bool { return a != nil && n <= AllowanceBytes 
 // InAllowance reports whether the bytes of r are part of its Allowance. Its message must then
 // not be shared with another connection, whose client would keep them.
 func (r *Reservation) InAllowance() bool {
-	return r != nil && r.allowance != nil && r.bytes > 0 && r.lane == r.allowance.room
+	return r != nil && r.allowance != nil && r.bytes > 0 && r.budget == r.allowance.room
 }

@@ -17,13 +17,13 @@ import (
 // more than a budget has takes all of it.
 type budget struct {
 	size    int
-	own     *semaphore.Weighted
-	node    *budget // nil for the node's
+	sem     *semaphore.Weighted
+	parent  *budget // nil for the node's
 	waiters atomic.Int64
 }
 
 func newBudget(size int, node *budget) *budget {
-	return &budget{size: size, own: semaphore.NewWeighted(int64(size)), node: node}
+	return &budget{size: size, sem: semaphore.NewWeighted(int64(size)), parent: node}
 }
 
 // between returns what a call takes of b itself when its need grows from low to high.
@@ -35,11 +35,11 @@ func (b *budget) try(low, high int) bool {
 		return true
 	}
 	n := b.between(low, high)
-	if n > 0 && !b.own.TryAcquire(n) {
+	if n > 0 && !b.sem.TryAcquire(n) {
 		return false
 	}
-	if !b.node.try(low, high) {
-		b.own.Release(n)
+	if !b.parent.try(low, high) {
+		b.sem.Release(n)
 		return false
 	}
 	return true
@@ -51,33 +51,35 @@ func (b *budget) take(ctx context.Context, need int) error {
 		return nil
 	}
 	n := b.between(0, need)
-	if !b.own.TryAcquire(n) {
+	if !b.sem.TryAcquire(n) {
 		b.waiters.Add(1)
-		err := b.own.Acquire(ctx, n)
+		err := b.sem.Acquire(ctx, n)
 		b.waiters.Add(-1)
 		if err != nil {
 			return err
 		}
 	}
-	err := b.node.take(ctx, need)
+	err := b.parent.take(ctx, need)
 	if err != nil {
-		b.own.Release(n)
+		b.sem.Release(n)
 	}
 	return err
 }
 
 // lower lowers the part of a call from high to low.
 func (b *budget) lower(high, low int) {
-	for ; b != nil && low < high; b = b.node {
-		b.own.Release(b.between(low, high))
+	for ; b != nil && low < high; b = b.parent {
+		b.sem.Release(b.between(low, high))
 	}
 }
 
 // release ends a part of size need.
 func (b *budget) release(need int) { b.lower(need, 0) }
 
-// awaited reports whether a call waits for what the users of b hold.
-func (b *budget) awaited() bool { return b != nil && (b.waiters.Load() > 0 || b.node.awaited()) }
+// hasWaiters reports whether a call waits for what the users of b hold.
+func (b *budget) hasWaiters() bool {
+	return b != nil && (b.waiters.Load() > 0 || b.parent.hasWaiters())
+}
 
 // identityTurns returns the number of long reads that one identity may compute at once. More
 // would not finish sooner, but writes would queue behind them for a processor.
@@ -85,12 +87,12 @@ func identityTurns() int { return max(2, runtime.GOMAXPROCS(0)) }
 
 // InTurn calls compute, a part of a long read, when the node has a processor for it. compute
 // must not wait for a client. InTurn returns an error if ctx is done first.
-func (h *Share) InTurn(ctx context.Context, compute func()) error {
-	if h != nil {
-		if err := h.turns.take(ctx, 1); err != nil {
+func (sh *Share) InTurn(ctx context.Context, compute func()) error {
+	if sh != nil {
+		if err := sh.turns.take(ctx, 1); err != nil {
 			return err
 		}
-		defer h.turns.release(1)
+		defer sh.turns.release(1)
 	}
 	compute()
 	return nil
@@ -104,30 +106,30 @@ const (
 	planWait = 5 * time.Second
 )
 
-// PlanInTurn calls plan when h makes no other plan, or returns an error if that takes too long.
+// PlanInTurn calls plan when sh makes no other plan, or returns an error if that takes too long.
 // The Hold of a plan grows in steps, so several plans could use up the memory before any is
 // complete. plan must not wait for a client.
-func (h *Share) PlanInTurn(ctx context.Context, plan func()) *doozerpb.Error {
+func (sh *Share) PlanInTurn(ctx context.Context, plan func()) *doozerpb.Error {
 	ctx, cancel := context.WithTimeout(ctx, planWait)
 	defer cancel()
-	if h.plans.take(ctx, 1) != nil {
+	if sh.plans.take(ctx, 1) != nil {
 		return wire.Overloaded("the node is busy with other previews; nothing was done")
 	}
-	defer h.plans.release(1)
+	defer sh.plans.release(1)
 	plan()
 	return nil
 }
 
 // TrySteps takes the budget for a heavy write of the given cost, if that needs no wait.
-func (h *Share) TrySteps(steps int) bool { return h.steps.try(0, h.clampSteps(steps)) }
+func (sh *Share) TrySteps(steps int) bool { return sh.steps.try(0, sh.clampSteps(steps)) }
 
 // AwaitSteps is like TrySteps, but waits. It returns an error if ctx is done first.
-func (h *Share) AwaitSteps(ctx context.Context, steps int) error {
-	return h.steps.take(ctx, h.clampSteps(steps))
+func (sh *Share) AwaitSteps(ctx context.Context, steps int) error {
+	return sh.steps.take(ctx, sh.clampSteps(steps))
 }
 
 // ReleaseSteps undoes TrySteps or AwaitSteps.
-func (h *Share) ReleaseSteps(steps int) { h.steps.release(h.clampSteps(steps)) }
+func (sh *Share) ReleaseSteps(steps int) { sh.steps.release(sh.clampSteps(steps)) }
 
 // clampSteps lowers a cost to the budget of an identity, so that another identity has room too.
-func (h *Share) clampSteps(steps int) int { return min(steps, h.of.limits.ProposalSteps/2) }
+func (sh *Share) clampSteps(steps int) int { return min(steps, sh.all.limits.ProposalSteps/2) }

@@ -35,7 +35,7 @@
 //	waits(room)  =>  no room and no turn
 //
 // A turn therefore always ends. Room comes back when a client reads. If a client has stopped
-// reading while others wait for its room, Reservation.Guard aborts it.
+// reading while others wait for its room, Reservation.AbortIfStalled aborts it.
 //
 // For example, let the budget be 100 KB, and let two calls hold 40 KB each. Both then find, in
 // their turns, that their messages need 70. If they waited for 30 more, neither would get them,

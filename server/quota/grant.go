@@ -6,27 +6,27 @@ import "sync/atomic"
 // until its last holder has released it. A nil Grant stands for memory that is too small to
 // count. Its methods are safe for concurrent use.
 type Grant struct {
-	lane    *budget
+	budget  *budget
 	bytes   atomic.Int64
 	holders atomic.Int64
 	onFree  func()
 }
 
-// Share moves the bytes of r to a Grant, which the caller holds. It returns nil if r has none.
+// ToGrant moves the bytes of r to a Grant, which the caller holds. It returns nil if r has none.
 // onFree, if not nil, is called when the Grant has no more holders.
-func (r *Reservation) Share(onFree func()) *Grant {
+func (r *Reservation) ToGrant(onFree func()) *Grant {
 	if r == nil || r.bytes == 0 {
 		return nil
 	}
-	g := &Grant{lane: r.lane, onFree: onFree}
+	g := &Grant{budget: r.budget, onFree: onFree}
 	g.bytes.Store(int64(r.bytes))
 	g.holders.Store(1)
 	r.bytes = 0
 	return g
 }
 
-// Hold adds a holder. It returns false if the last holder has already released g.
-func (g *Grant) Hold() bool {
+// Retain adds a holder. It returns false if the last holder has already released g.
+func (g *Grant) Retain() bool {
 	if g == nil {
 		return true
 	}
@@ -48,7 +48,7 @@ func (g *Grant) Shrink(n int) {
 	}
 	if old := int(g.bytes.Load()); n < old {
 		g.bytes.Store(int64(n))
-		g.lane.lower(old, n)
+		g.budget.lower(old, n)
 	}
 }
 
@@ -63,8 +63,8 @@ func (g *Grant) Release() {
 	}
 }
 
-// Use empties r, and makes g cover its next message. r takes the caller's place as a holder.
-func (r *Reservation) Use(g *Grant) {
+// UseGrant empties r, and makes g cover its next message. r takes the caller's place as a holder.
+func (r *Reservation) UseGrant(g *Grant) {
 	if r == nil {
 		g.Release()
 		return

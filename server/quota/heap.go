@@ -20,8 +20,8 @@ const (
 	writeCopies = 32
 )
 
-// heap tracks the requests of all identities that will need room in the heap.
-type heap struct {
+// heapTracker tracks the requests of all identities that will need room in the heap.
+type heapTracker struct {
 	room    func() int64 // memory.Room, except in tests
 	held    atomic.Int64 // bytes of all Holds
 	pending atomic.Int64 // bytes of the large pending writes
@@ -29,21 +29,21 @@ type heap struct {
 
 // canDecode reports whether a request of n bytes may be decoded beside those that are held.
 // It is lenient, because not all clients repeat a request that is refused at this point.
-func (p *heap) canDecode(n int) bool {
-	return p.held.Load()-receivedCopies*int64(n) <= p.room()
+func (h *heapTracker) canDecode(n int) bool {
+	return h.held.Load()-receivedCopies*int64(n) <= h.room()
 }
 
 // canPropose reports whether a write of n bytes may join the pending writes. The first
 // large one always may.
-func (p *heap) canPropose(n int) bool {
-	pending := p.pending.Load()
-	return n <= SmallRequest || pending == 0 || writeCopies*pending <= p.room()
+func (h *heapTracker) canPropose(n int) bool {
+	pending := h.pending.Load()
+	return n <= SmallRequest || pending == 0 || writeCopies*pending <= h.room()
 }
 
 // addPending counts a write of n bytes. A negative n releases the write.
-func (p *heap) addPending(n int) {
+func (h *heapTracker) addPending(n int) {
 	if max(n, -n) > SmallRequest {
-		p.pending.Add(int64(n))
+		h.pending.Add(int64(n))
 	}
 }
 

@@ -16,7 +16,7 @@ func (r *Reservation) WriteJSON(client *transfer.Response, write func() error) e
 	if r.Empty() || client == nil {
 		return write()
 	}
-	defer r.Guard(client)()
+	defer r.AbortIfStalled(client)()
 	turns := r.share.jsonTurns
 	take := func() { _ = turns.take(context.Background(), 1) } // no turn waits for a client
 	client.Pause = func() func() {
@@ -31,29 +31,29 @@ func (r *Reservation) WriteJSON(client *transfer.Response, write func() error) e
 	return write()
 }
 
-// Reader is the client of a call. Its methods are safe for concurrent use.
-type Reader interface {
+// ResponseReader is the client of a call. Its methods are safe for concurrent use.
+type ResponseReader interface {
 	// Stalled reports whether the client has read nothing for d.
 	Stalled(d time.Duration) bool
 	// Abort ends the call, so that its messages are dropped.
 	Abort()
 }
 
-// Guard aborts client, which has to read the message of r, if it has been stalled for
+// AbortIfStalled aborts client, which has to read the message of r, if it has been stalled for
 // Limits.ResponseStall while other calls wait for that room. Many programs share the room, and
 // one of them must not block the others forever. The caller must call stop before it changes r.
-func (r *Reservation) Guard(client Reader) (stop func()) {
+func (r *Reservation) AbortIfStalled(client ResponseReader) (stop func()) {
 	if r.Empty() {
 		return func() {}
 	}
-	stall := r.share.of.limits.ResponseStall
+	stall := r.share.all.limits.ResponseStall
 	var mu sync.Mutex // guards timer, which is nil after stop
 	var timer *time.Timer
 	mu.Lock()
 	defer mu.Unlock()
 	timer = time.AfterFunc(stall, func() {
 		mu.Lock()
-		blocks := timer != nil && client.Stalled(stall) && r.Blocks()
+		blocks := timer != nil && client.Stalled(stall) && r.BlocksOthers()
 		if timer != nil {
 			timer.Reset(stall / 5)
 		}

@@ -6,44 +6,44 @@ import doozerpb "github.com/doozer-store/doozer/proto"
 // heartbeats don't suffer from other programs' writes. The number of calls bounds their sum.
 const SmallRequest = 8 << 10
 
-// AddUnfinished adds n, which may be negative, to the bytes of h's requests. It reports
-// whether h or the node exceeds its limit; see Limits.RequestBytes.
-func (h *Share) AddUnfinished(n int) (exceeded bool) {
-	for s := h; s != nil; s = s.node {
+// AddRequestBytes adds n, which may be negative, to the bytes of sh's requests. It reports
+// whether sh or the node exceeds its limit; see Limits.RequestBytes.
+func (sh *Share) AddRequestBytes(n int) (exceeded bool) {
+	for s := sh; s != nil; s = s.node {
 		s.requestBytes.Add(int64(n))
 	}
-	return h.requestsExceed(4)
+	return sh.requestsExceed(4)
 }
 
-// RequestsScarce reports whether requests use over half of h's limit, or of the node's.
-func (h *Share) RequestsScarce() bool { return h.requestsExceed(2) }
+// RequestsScarce reports whether requests use over half of sh's limit, or of the node's.
+func (sh *Share) RequestsScarce() bool { return sh.requestsExceed(2) }
 
-// requestsExceed reports whether requests use more than some quarters of h's limit, or of the
+// requestsExceed reports whether requests use more than some quarters of sh's limit, or of the
 // node's.
-func (h *Share) requestsExceed(quarters int64) bool {
-	if 4*h.requestBytes.Load() > quarters*int64(h.requestLimit()) {
+func (sh *Share) requestsExceed(quarters int64) bool {
+	if 4*sh.requestBytes.Load() > quarters*int64(sh.requestLimit()) {
 		return true
 	}
-	return h.node != nil && h.node.requestsExceed(quarters)
+	return sh.node != nil && sh.node.requestsExceed(quarters)
 }
 
-// requestLimit returns the bytes that h's requests may use.
-func (h *Share) requestLimit() int {
-	if h.node == nil {
-		return h.of.limits.nodeRequestBytes()
+// requestLimit returns the bytes that sh's requests may use.
+func (sh *Share) requestLimit() int {
+	if sh.node == nil {
+		return sh.all.limits.nodeRequestBytes()
 	}
-	return h.of.limits.RequestBytes
+	return sh.all.limits.RequestBytes
 }
 
-// Hold is the part of Limits.RequestBytes that a call has for the requests that it has
+// RequestHold is the part of Limits.RequestBytes that a call has for the requests that it has
 // received. The zero Hold has no limit. Only one goroutine at a time may use a Hold.
-type Hold struct {
+type RequestHold struct {
 	share *Share
 	bytes int // beyond SmallRequest
 }
 
-// NewHold returns a Hold without bytes.
-func (h *Share) NewHold() Hold { return Hold{share: h} }
+// NewRequestHold returns a Hold without bytes.
+func (sh *Share) NewRequestHold() RequestHold { return RequestHold{share: sh} }
 
 // Resize sets the size of h to n bytes. It returns an error, and changes nothing, if h would
 // grow while requests use three quarters of their limit. The last quarter is for messages that
@@ -51,7 +51,7 @@ func (h *Share) NewHold() Hold { return Hold{share: h} }
 //
 // A Hold counts with at most half of the limit. So the largest request fits on any node, but
 // not twice.
-func (h *Hold) Resize(n int) *doozerpb.Error {
+func (h *RequestHold) Resize(n int) *doozerpb.Error {
 	if h.share == nil {
 		return nil
 	}
@@ -59,22 +59,22 @@ func (h *Hold) Resize(n int) *doozerpb.Error {
 	if growth == 0 {
 		return nil
 	}
-	if growth > SmallRequest && !h.share.of.heap.canDecode(n) {
+	if growth > SmallRequest && !h.share.all.heap.canDecode(n) {
 		return noMemory(n)
 	}
-	h.share.AddUnfinished(growth)
+	h.share.AddRequestBytes(growth)
 	if growth > 0 && h.share.requestsExceed(3) {
-		h.share.AddUnfinished(-growth)
-		h.share.Refused()
+		h.share.AddRequestBytes(-growth)
+		h.share.RecordRefusal()
 		return noMemory(n)
 	}
 	h.bytes += growth
-	h.share.of.heap.held.Add(int64(growth))
+	h.share.all.heap.held.Add(int64(growth))
 	return nil
 }
 
 // Max returns the most bytes with which h counts. It must not be the zero Hold.
-func (h *Hold) Max() int { return h.share.requestLimit() / 2 }
+func (h *RequestHold) Max() int { return h.share.requestLimit() / 2 }
 
 // Release returns all bytes of h.
-func (h *Hold) Release() { h.Resize(0) }
+func (h *RequestHold) Release() { h.Resize(0) }

@@ -25,10 +25,10 @@ const (
 	ProposalSteps
 	Calls
 	Streams
-	resources
+	resourceCount
 )
 
-var resourceNames = [resources]string{
+var resourceNames = [resourceCount]string{
 	"watches", "requests that wait for a future rev", "pending writes", "bytes of pending writes", "connections", "backups",
 	"steps of pending writes", "calls", "streaming calls",
 }
@@ -39,7 +39,7 @@ var resourceNames = [resources]string{
 type Shares struct {
 	limits     *Limits
 	clock      func() int64
-	heap       heap
+	heap       heapTracker
 	audit      *audit.Recorder
 	byIdentity sync.Map // identity to *Share; has each identity that has called since the start
 	plans      *budget  // see Share.PlanInTurn
@@ -51,15 +51,15 @@ type Shares struct {
 
 // Share is the usage of one identity, or of the whole node.
 //
-// Reserve, CheckWrite, ReserveWatch, InTurn, NewHold and NewReservation accept a nil Share, which
+// Reserve, CheckWrite, ReserveWatch, InTurn, NewRequestHold and NewReservation accept a nil Share, which
 // has no limits. So do the methods that release their results.
 type Share struct {
-	of            *Shares
+	all           *Shares
 	node          *Share // nil for the share of the node
 	identity      string
-	used          [resources]atomic.Int64
-	requests      Pacer
-	globs         globs
+	used          [resourceCount]atomic.Int64
+	rateLimiter   RateLimiter
+	globs         globCosts
 	responses     *budget      // bytes; see Limits.ResponseBytes
 	bulkResponses *budget      // the same for messages above bulkResponse
 	steps         *budget      // of heavy writes; see Limits.ProposalSteps
@@ -71,9 +71,9 @@ type Share struct {
 
 // NewShares returns Shares of l. clock returns a monotonic time in nanoseconds.
 func NewShares(l *Limits, clock func() int64, r *audit.Recorder) *Shares {
-	s := &Shares{limits: l, clock: clock, heap: heap{room: memory.Room}, audit: r, plans: newBudget(nodePlans, nil)}
+	s := &Shares{limits: l, clock: clock, heap: heapTracker{room: memory.Room}, audit: r, plans: newBudget(nodePlans, nil)}
 	s.node = &Share{
-		of:            s,
+		all:           s,
 		responses:     newBudget(l.nodeResponseBytes(), nil),
 		bulkResponses: newBudget(l.nodeResponseBytes(), nil),
 		steps:         newBudget(l.ProposalSteps, nil),
@@ -87,7 +87,7 @@ func NewShares(l *Limits, clock func() int64, r *audit.Recorder) *Shares {
 
 func (s *Shares) newShare(identity string) *Share {
 	return &Share{
-		of: s, node: s.node, identity: identity,
+		all: s, node: s.node, identity: identity,
 		responses:     newBudget(s.limits.ResponseBytes, s.node.responses),
 		bulkResponses: newBudget(s.limits.ResponseBytes, s.node.bulkResponses),
 		steps:         newBudget(s.limits.ProposalSteps/2, s.node.steps),
@@ -110,113 +110,113 @@ func (s *Shares) Of(permit access.Permit) *Share {
 	return h.(*Share)
 }
 
-// Reserve adds n to h's usage of t, or returns an error if that exceeds the share or the
+// Reserve adds n to sh's usage of t, or returns an error if that exceeds the share or the
 // limit of the node. The first use may exceed either, so that the largest write is possible.
-func (h *Share) Reserve(t Resource, n int) *doozerpb.Error {
-	if h == nil || n == 0 {
+func (sh *Share) Reserve(t Resource, n int) *doozerpb.Error {
+	if sh == nil || n == 0 {
 		return nil
 	}
 	if t == ProposalBytes {
-		return h.reserveWrite(n)
+		return sh.reserveWrite(n)
 	}
-	return h.reserve(t, n)
+	return sh.reserve(t, n)
 }
 
 // CheckWrite returns an error if the heap has no room for a write of n bytes. Reserve checks
 // that too. Callers use it before they decode the write, so that a refusal makes no garbage.
-func (h *Share) CheckWrite(n int) *doozerpb.Error {
-	if h != nil && !h.of.heap.canPropose(n) {
+func (sh *Share) CheckWrite(n int) *doozerpb.Error {
+	if sh != nil && !sh.all.heap.canPropose(n) {
 		return noMemory(n)
 	}
 	return nil
 }
 
 // reserveWrite reserves n bytes of ProposalBytes.
-func (h *Share) reserveWrite(n int) *doozerpb.Error {
-	if e := h.CheckWrite(n); e != nil {
+func (sh *Share) reserveWrite(n int) *doozerpb.Error {
+	if e := sh.CheckWrite(n); e != nil {
 		return e
 	}
-	if e := h.reserve(ProposalBytes, n); e != nil {
+	if e := sh.reserve(ProposalBytes, n); e != nil {
 		return delayResend(e, n)
 	}
-	h.of.heap.addPending(n)
+	sh.all.heap.addPending(n)
 	return nil
 }
 
-func (h *Share) reserve(t Resource, n int) *doozerpb.Error {
-	most := int64(h.of.limits.capacity(t))
-	if h.node == nil {
-		if !h.add(t, n, most) {
+func (sh *Share) reserve(t Resource, n int) *doozerpb.Error {
+	most := int64(sh.all.limits.capacity(t))
+	if sh.node == nil {
+		if !sh.add(t, n, most) {
 			return wire.Overloaded("the node has reached its limit of %d %s", most, resourceNames[t])
 		}
 		return nil
 	}
-	if !h.add(t, n, most/2) {
-		h.Refused()
+	if !sh.add(t, n, most/2) {
+		sh.RecordRefusal()
 		return wire.Overloaded("%s has reached its share of this node's %s, %d, which is half of the limit for all clients; use several identities for more",
-			h.identity, resourceNames[t], most/2)
+			sh.identity, resourceNames[t], most/2)
 	}
-	e := h.node.reserve(t, n)
+	e := sh.node.reserve(t, n)
 	if e != nil {
-		h.used[t].Add(-int64(n))
+		sh.used[t].Add(-int64(n))
 	}
 	return e
 }
 
 // add adds n to the usage of t, if that is the first use or stays within most.
-func (h *Share) add(t Resource, n int, most int64) bool {
-	if now := h.used[t].Add(int64(n)); now <= most || now == int64(n) {
+func (sh *Share) add(t Resource, n int, most int64) bool {
+	if now := sh.used[t].Add(int64(n)); now <= most || now == int64(n) {
 		return true
 	}
-	h.used[t].Add(-int64(n))
+	sh.used[t].Add(-int64(n))
 	return false
 }
 
-// Refused logs and counts that h's identity has reached a limit.
-func (h *Share) Refused() {
-	if h.node != nil {
-		h.of.audit.Limited(audit.Notice{Why: audit.Share, Identity: h.identity})
+// RecordRefusal logs and counts that sh's identity has reached a limit.
+func (sh *Share) RecordRefusal() {
+	if sh.node != nil {
+		sh.all.audit.Limited(audit.Notice{Why: audit.Share, Identity: sh.identity})
 	}
 }
 
 // Release ends the use of n of t.
-func (h *Share) Release(t Resource, n int) {
-	if h != nil && t == ProposalBytes {
-		h.of.heap.addPending(-n)
+func (sh *Share) Release(t Resource, n int) {
+	if sh != nil && t == ProposalBytes {
+		sh.all.heap.addPending(-n)
 	}
-	for ; h != nil && n != 0; h = h.node {
-		h.used[t].Add(-int64(n))
+	for ; sh != nil && n != 0; sh = sh.node {
+		sh.used[t].Add(-int64(n))
 	}
 }
 
-// Used returns h's usage of t.
-func (h *Share) Used(t Resource) int64 { return h.used[t].Load() }
+// Used returns sh's usage of t.
+func (sh *Share) Used(t Resource) int64 { return sh.used[t].Load() }
 
-// Request counts a request against the rate limit of h's identity, or returns an
+// CheckRate counts a request against the rate limit of sh's identity, or returns an
 // error if it exceeds the limit. rate is in requests per second and also the
 // maximum burst. Zero means no limit.
-func (h *Share) Request(rate int) *doozerpb.Error {
+func (sh *Share) CheckRate(rate int) *doozerpb.Error {
 	if rate == 0 {
 		return nil
 	}
-	delay := h.requests.Delay(h.of.clock(), rate)
+	delay := sh.rateLimiter.Delay(sh.all.clock(), rate)
 	if delay == 0 {
 		return nil
 	}
-	h.of.audit.Limited(audit.Notice{Why: audit.Limit, Identity: h.identity})
-	e := wire.Overloaded("%s exceeds the limit of %d requests per second in its access rule", h.identity, rate)
+	sh.all.audit.Limited(audit.Notice{Why: audit.Limit, Identity: sh.identity})
+	e := wire.Overloaded("%s exceeds the limit of %d requests per second in its access rule", sh.identity, rate)
 	e.RetryMs = uint32(delay.Milliseconds()) + 1
 	return e
 }
 
 // capacity returns the limit of t for all callers together.
 func (l *Limits) capacity(t Resource) int {
-	return [resources]int{l.Watchers, l.RevWaiters, l.Proposals, l.ProposalBytes, l.Conns, l.Backups, l.ProposalSteps, l.Calls, l.Calls / 8 * 7}[t]
+	return [resourceCount]int{l.Watchers, l.RevWaiters, l.Proposals, l.ProposalBytes, l.Conns, l.Backups, l.ProposalSteps, l.Calls, l.Calls / 8 * 7}[t]
 }
 
-// Pacer limits a rate of events. The zero value is ready to use, and safe for
+// RateLimiter limits a rate of events. The zero value is ready to use, and safe for
 // concurrent use.
-type Pacer struct {
+type RateLimiter struct {
 	// next is the time at which the next event is due if all events arrive evenly.
 	next atomic.Int64
 }
@@ -224,47 +224,47 @@ type Pacer struct {
 // Delay counts an event and returns 0, or returns the time until an event is allowed
 // again. now is a monotonic time in nanoseconds. rate is in events per second, and
 // also the maximum burst.
-func (p *Pacer) Delay(now int64, rate int) time.Duration {
+func (l *RateLimiter) Delay(now int64, rate int) time.Duration {
 	second := int64(time.Second)
 	for {
-		next := p.next.Load()
+		next := l.next.Load()
 		due := max(next, now-second) + second/int64(rate)
 		if due > now {
 			return time.Duration(due - now)
 		}
-		if p.next.CompareAndSwap(next, due) {
+		if l.next.CompareAndSwap(next, due) {
 			return 0
 		}
 	}
 }
 
-// globs contains the globs with a cost that an identity watches.
-type globs struct {
+// globCosts contains the globs with a cost that an identity watches.
+type globCosts struct {
 	mu      sync.Mutex // guards the fields below
 	watches map[string]int
 	cost    int // of all different globs
 }
 
-// ReserveWatch adds a watch of glob to h's usage, or returns an error if that exceeds
+// ReserveWatch adds a watch of glob to sh's usage, or returns an error if that exceeds
 // the share of watches or Limits.GlobCost. Watches of equal globs cost as much as one.
 // Callers without an identity have no limit for that cost.
-func (h *Share) ReserveWatch(glob string, cost int) *doozerpb.Error {
-	if h == nil {
+func (sh *Share) ReserveWatch(glob string, cost int) *doozerpb.Error {
+	if sh == nil {
 		return nil
 	}
-	if e := h.Reserve(Watches, 1); e != nil || cost == 0 || h.node == nil {
+	if e := sh.Reserve(Watches, 1); e != nil || cost == 0 || sh.node == nil {
 		return e
 	}
-	g := &h.globs
-	most := h.of.limits.GlobCost
+	g := &sh.globs
+	most := sh.all.limits.GlobCost
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.watches[glob] == 0 {
 		if g.cost+cost > most {
-			h.Release(Watches, 1)
-			h.Refused()
+			sh.Release(Watches, 1)
+			sh.RecordRefusal()
 			return wire.Overloaded("%s watches too many different globs that are slow to match (%d); use globs like /app/NAME/*, "+
-				"/app/NAME/** or /app/**/NAME, whose text around the wildcards identifies them", h.identity, len(g.watches))
+				"/app/NAME/** or /app/**/NAME, whose text around the wildcards identifies them", sh.identity, len(g.watches))
 		}
 		g.cost += cost
 	}
@@ -276,15 +276,15 @@ func (h *Share) ReserveWatch(glob string, cost int) *doozerpb.Error {
 }
 
 // ReleaseWatch ends a watch. The arguments must be as for ReserveWatch.
-func (h *Share) ReleaseWatch(glob string, cost int) {
-	if h == nil {
+func (sh *Share) ReleaseWatch(glob string, cost int) {
+	if sh == nil {
 		return
 	}
-	h.Release(Watches, 1)
-	if cost == 0 || h.node == nil {
+	sh.Release(Watches, 1)
+	if cost == 0 || sh.node == nil {
 		return
 	}
-	g := &h.globs
+	g := &sh.globs
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.watches[glob]--

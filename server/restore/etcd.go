@@ -19,7 +19,7 @@ func fixEtcdKeys(st *store.Store, node string) (leases int) {
 		return 0
 	}
 	end := func(e *store.Event) {
-		replay(st, node, "a restore ends all etcd leases", store.Op{Path: e.Path(), Del: true})
+		applyWrite(st, node, "a restore ends all etcd leases", store.Op{Path: e.Path(), Del: true})
 	}
 	for _, e := range filesOf(st, etcdfile.LeaseDir+"*") {
 		if id := etcdfile.LeaseID(e.Path()); id != 0 && livestate.KindOf(e.Path(), e.Value()) == livestate.EtcdLeases {
@@ -39,11 +39,11 @@ func fixEtcdKeys(st *store.Store, node string) (leases int) {
 			end(e)
 		case m.Version > 1 && st.Level() < 3: // from level 3 on, the store has raised it
 			m.Created += st.Raised()
-			replay(st, node, etcdfile.Message("a restore", m), store.Op{Path: e.Path(), Value: e.Value()})
+			applyWrite(st, node, etcdfile.Message("a restore", m), store.Op{Path: e.Path(), Value: e.Value()})
 		}
 	}
 	if len(keys) > 0 { // stored changes may have the old revisions in their messages
-		change(st, node, store.Op{Path: etcdfile.Compacted, Value: strconv.AppendInt(nil, st.Rev(), 10)})
+		adjustFiles(st, node, store.Op{Path: etcdfile.Compacted, Value: strconv.AppendInt(nil, st.Rev(), 10)})
 	}
 	return leases
 }

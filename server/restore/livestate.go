@@ -50,26 +50,26 @@ func raiseSequences(st *store.Store, node string) map[string]int64 {
 		}
 		block := int64(0)
 		// The rise by an earlier restore is no block.
-		if before, err := st.Get(e.Path(), e.Rev-1); err == nil && e.Message() != changeMessage {
+		if before, err := st.Get(e.Path(), e.Rev-1); err == nil && e.Message() != adjustMessage {
 			block = max(next-livestate.ParseSequence(before.Value()), 0)
 		}
-		next = add(next, max(sequenceGap, min(block, math.MaxInt64/sequenceBlocks)*sequenceBlocks))
+		next = saturatingAdd(next, max(sequenceGap, min(block, math.MaxInt64/sequenceBlocks)*sequenceBlocks))
 		if next < st.Rev() {
 			next = st.Rev()
 		} else { // the sequence is ahead of the clock
-			next = add(next, st.Raised())
+			next = saturatingAdd(next, st.Raised())
 		}
 		raised[strings.TrimPrefix(e.Path(), livestate.SequenceDir)] = next
 		ops = append(ops, store.Op{Path: e.Path(), Value: livestate.EncodeSequence(next)})
 	})
 	for _, op := range ops {
-		change(st, node, op) // can't fail, because the file exists
+		adjustFiles(st, node, op) // can't fail, because the file exists
 	}
 	return raised
 }
 
-// add returns a+b, but at most the highest number.
-func add(a, b int64) int64 { return min(a, math.MaxInt64-b) + b }
+// saturatingAdd returns a+b, but at most the highest number.
+func saturatingAdd(a, b int64) int64 { return min(a, math.MaxInt64-b) + b }
 
 // buryJobs buries the jobs of all queues, and returns their number. It leaves a job as it
 // is if another file is in the way, which only files that were written by hand can be.
@@ -91,22 +91,22 @@ func buryJobs(st *store.Store, node string) (buried int) {
 			j.Reason = "the store was restored; the job may be done"
 			job = j.Encode()
 		}
-		if change(st, node, store.Op{Path: e.Path(), Del: true}, store.Op{Path: to, Value: job}) {
+		if adjustFiles(st, node, store.Op{Path: e.Path(), Del: true}, store.Op{Path: to, Value: job}) {
 			buried++
 		}
 	}
 	return buried
 }
 
-// changeMessage is the message of the changes that change makes.
-const changeMessage = "the backup may be older than this file"
+// adjustMessage is the message of the changes that change makes.
+const adjustMessage = "the backup may be older than this file"
 
-// change applies ops regardless of size limits, and reports whether they were possible.
-func change(st *store.Store, node string, ops ...store.Op) bool {
-	return replay(st, node, changeMessage, ops...)
+// adjustFiles applies ops regardless of size limits, and reports whether they were possible.
+func adjustFiles(st *store.Store, node string, ops ...store.Op) bool {
+	return applyWrite(st, node, adjustMessage, ops...)
 }
 
-func replay(st *store.Store, node, message string, ops ...store.Op) bool {
+func applyWrite(st *store.Store, node, message string, ops ...store.Op) bool {
 	c := store.Command{Kind: store.Write, Author: "node " + node, Message: message, Ops: ops}
 	return st.Replay(st.Rev()+1, time.Now().UnixNano(), &c) == nil
 }

@@ -73,7 +73,7 @@ func TestRaiseEtcdKeys(t *testing.T) {
 		{Key: []byte("c"), Version: 1},
 		{Key: []byte("b"), Version: 2, Created: 2},
 	} {
-		replay(old, "a", etcdfile.Message("ann", m), store.Op{Path: etcdfile.Path(m.Key), Value: m.Key})
+		applyWrite(old, "a", etcdfile.Message("ann", m), store.Op{Path: etcdfile.Path(m.Key), Value: m.Key})
 	}
 	l := store.NewRestorer(store.Restore{Now: time.Now().UnixNano()})
 	if err := old.Snapshot(l.Add); err != nil {

@@ -30,12 +30,12 @@ func sampleBackup(t *testing.T) (*store.Store, []byte) {
 			size = 200_000
 		}
 		op := store.Op{Path: fmt.Sprintf("/a/%d/%d", i%10, i%1500), Value: bytes.Repeat([]byte{byte(i)}, size)}
-		if !change(st, "a", op) {
+		if !adjustFiles(st, "a", op) {
 			t.Fatalf("the write of %s failed", op.Path)
 		}
 	}
 	var records bytes.Buffer
-	size, err := checkpoint.Write(&records, checkpoint.Meta{Index: 1, Term: 1}, st.Records)
+	size, err := checkpoint.WriteStream(&records, checkpoint.Meta{Index: 1, Term: 1}, st.Records)
 	if err != nil {
 		t.Fatal(err)
 	}

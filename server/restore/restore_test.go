@@ -39,10 +39,10 @@ func TestCheckLost(t *testing.T) {
 				v.Addr = running.Addr().String()
 			}
 			r.Voters = append(r.Voters, v)
-			r.quorum.after = append(r.quorum.after, v.id)
+			r.voterSets.after = append(r.voterSets.after, v.id)
 		}
-		r.quorum.before = r.quorum.after
-		err := r.checkLost([]*survivor{{id: &datadir.Identity{Name: "a", ID: 1}, starts: true}}, strings.Fields(c.lost))
+		r.voterSets.before = r.voterSets.after
+		err := r.checkNeeded([]*stoppedNode{{id: &datadir.Identity{Name: "a", ID: 1}, canStart: true}}, strings.Fields(c.lost))
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s, lost %s: %v, want %q", c.voters, c.lost, err, c.want)
 		}

@@ -18,9 +18,9 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// ruleLog has the known versions of the access rules in one timeline, by identity and in the order
+// ruleHistory has the known versions of the access rules in one timeline, by identity and in the order
 // of their revs.
-type ruleLog map[string][]ruleVersion
+type ruleHistory map[string][]ruleVersion
 
 type ruleVersion struct {
 	rev, time int64
@@ -29,25 +29,25 @@ type ruleVersion struct {
 }
 
 // add records a change of any file. Changes may come in any order, and repeat.
-func (log ruleLog) add(rev, time int64, op store.Op) {
+func (h ruleHistory) add(rev, time int64, op store.Op) {
 	name, ok := strings.CutPrefix(op.Path, rulePrefix)
 	if !ok {
 		return
 	}
-	i, known := slices.BinarySearchFunc(log[name], rev, func(v ruleVersion, rev int64) int { return cmp.Compare(v.rev, rev) })
+	i, known := slices.BinarySearchFunc(h[name], rev, func(v ruleVersion, rev int64) int { return cmp.Compare(v.rev, rev) })
 	if !known {
-		log[name] = slices.Insert(log[name], i, ruleVersion{rev, time, !op.Del, string(op.Value)})
+		h[name] = slices.Insert(h[name], i, ruleVersion{rev, time, !op.Del, string(op.Value)})
 	}
 }
 
 // visit is a function for store.Restore.Visit.
-func (log ruleLog) visit(e *store.Event) {
-	log.add(e.Rev, e.Time, store.Op{Path: e.Path(), Value: e.Value(), Del: e.Del()})
+func (h ruleHistory) visit(e *store.Event) {
+	h.add(e.Rev, e.Time, store.Op{Path: e.Path(), Value: e.Value(), Del: e.Del()})
 }
 
 // last returns the newest version of a rule. Without any, the rule does not exist.
-func (log ruleLog) last(name string) (v ruleVersion) {
-	if versions := log[name]; len(versions) > 0 {
+func (h ruleHistory) last(name string) (v ruleVersion) {
+	if versions := h[name]; len(versions) > 0 {
 		v = versions[len(versions)-1]
 	}
 	return v
@@ -65,10 +65,10 @@ func (v ruleVersion) parse(name string) *access.Rule {
 // laterRules holds the rules that a backup or an archive has from after the restored moment.
 type laterRules struct {
 	// own is the timeline of that moment. Whatever it lacks at its end was revoked.
-	own ruleLog
+	own ruleHistory
 	// others are the timelines of later restores. They may have started before that moment, so
 	// they can lack rights that were never revoked. Only their changes count.
-	others []ruleLog
+	others []ruleHistory
 	// warnings name the places where a revocation may be missed.
 	warnings []string
 }
@@ -95,7 +95,7 @@ func laterRulesOf(ctx context.Context, d *archive.Dir, start archive.Backup) (*l
 
 // read returns the rules in the newest intact backup of a timeline, with all later changes, even
 // those behind a hole. For another timeline than l.own, it begins with the oldest backup.
-func (l *laterRules) read(ctx context.Context, d *archive.Dir, t archive.Timeline) (ruleLog, error) {
+func (l *laterRules) read(ctx context.Context, d *archive.Dir, t archive.Timeline) (ruleHistory, error) {
 	newestFirst := slices.Clone(t.Backups)
 	slices.Reverse(newestFirst)
 	log, newest, err := l.readFirstIntact(ctx, newestFirst)
@@ -140,9 +140,9 @@ type intactBackup struct {
 }
 
 // readFirstIntact returns the rules in the first of backups that is intact, or none if all are damaged.
-func (l *laterRules) readFirstIntact(ctx context.Context, backups []archive.Backup) (ruleLog, intactBackup, error) {
+func (l *laterRules) readFirstIntact(ctx context.Context, backups []archive.Backup) (ruleHistory, intactBackup, error) {
 	for _, b := range backups {
-		log, found := ruleLog{}, intactBackup{Backup: b}
+		log, found := ruleHistory{}, intactBackup{Backup: b}
 		visit := func(e *store.Event) {
 			log.visit(e)
 			if e.Path() == archive.EpochFile {
@@ -155,7 +155,7 @@ func (l *laterRules) readFirstIntact(ctx context.Context, backups []archive.Back
 		}
 		l.warn(fmt.Errorf("%s: %w", b.Path, err))
 	}
-	return ruleLog{}, intactBackup{Backup: backups[0]}, nil
+	return ruleHistory{}, intactBackup{Backup: backups[0]}, nil
 }
 
 func (l *laterRules) warn(err error) {
@@ -178,7 +178,7 @@ func (l *laterRules) revokeAgain(st *store.Store, node string, moment time.Time)
 			kept = append(kept, ruleVersion{text: string(e.Value())}.parse(name))
 		}
 	})
-	for _, step := range []narrowing{narrowProofs, narrowRights} {
+	for _, step := range []narrowFunc{narrowCredentials, narrowRights} {
 		unrevoked = st.Rev()
 		for _, rule := range kept {
 			changes := l.narrow(rule, moment, step)
@@ -199,17 +199,17 @@ func (l *laterRules) revokeAgain(st *store.Store, node string, moment time.Time)
 
 // wasDeleted reports whether a timeline has deleted a rule after moment, and ends without it.
 func (l *laterRules) wasDeleted(name string, moment time.Time) bool {
-	return !l.own.last(name).exists || slices.ContainsFunc(l.others, func(log ruleLog) bool {
+	return !l.own.last(name).exists || slices.ContainsFunc(l.others, func(log ruleHistory) bool {
 		last := log.last(name)
 		return !last.exists && last.time > moment.UnixNano()
 	})
 }
 
-// narrowing takes from rule what it shares with before and last lacks, and describes that.
-type narrowing func(rule, before, last *access.Rule) (changes []string)
+// narrowFunc takes from rule what it shares with before and last lacks, and describes that.
+type narrowFunc func(rule, before, last *access.Rule) (changes []string)
 
 // narrow applies step to rule for each change after moment, and describes the result.
-func (l *laterRules) narrow(rule *access.Rule, moment time.Time, step narrowing) []string {
+func (l *laterRules) narrow(rule *access.Rule, moment time.Time, step narrowFunc) []string {
 	changes := step(rule, rule, l.own.last(rule.Name).parse(rule.Name))
 	for _, log := range l.others {
 		versions := log[rule.Name]
@@ -236,15 +236,15 @@ func narrowRights(rule, before, last *access.Rule) (changes []string) {
 	return rule.Narrow(last)
 }
 
-// narrowProofs makes each credential that rule shares with before end no later than it does in
+// narrowCredentials makes each credential that rule shares with before end no later than it does in
 // last, and describes those that it has changed.
-func narrowProofs(rule, before, last *access.Rule) (changes []string) {
+func narrowCredentials(rule, before, last *access.Rule) (changes []string) {
 	until := map[string]time.Time{}
 	maps.Copy(until, rule.Until)
 	var kept []string
-	for _, proof := range rule.Proofs {
-		shared := slices.Contains(before.Proofs, proof)
-		if shared && !slices.Contains(last.Proofs, proof) {
+	for _, proof := range rule.Credentials {
+		shared := slices.Contains(before.Credentials, proof)
+		if shared && !slices.Contains(last.Credentials, proof) {
 			changes = append(changes, proof)
 			continue
 		}
@@ -255,7 +255,7 @@ func narrowProofs(rule, before, last *access.Rule) (changes []string) {
 			changes = append(changes, proof+" after "+sooner.Format(time.RFC3339))
 		}
 	}
-	rule.Proofs = kept
+	rule.Credentials = kept
 	rule.Until = until
 	return changes
 }

@@ -45,7 +45,7 @@ func newLedger(t *testing.T) *ledger {
 
 // restore restores a rev from dir, and checks that the result has exactly the writes up to the
 // rev that it reports.
-func (l *ledger) restore(t *testing.T, dir string, rev int64) (*restore.Restored, error) {
+func (l *ledger) restore(t *testing.T, dir string, rev int64) (*restore.Result, error) {
 	into := t.TempDir()
 	r, err := restore.FromBackup(t.Context(), restore.Options{From: dir, DataDir: into, Rev: rev, Copy: true, SameRevs: true})
 	if err != nil {

@@ -11,14 +11,14 @@ import (
 	"github.com/doozer-store/doozer/server/ctl"
 )
 
-// quorum has the ids of the voters before and after the last change, in order. An election needs
+// voterSets has the ids of the voters before and after the last change, in order. An election needs
 // a majority of both. They are equal if the change has provably ended.
-type quorum struct{ before, after []uint64 }
+type voterSets struct{ before, after []uint64 }
 
-// quorumAfter returns the quorum at the end of entries, which follow a checkpoint with cs. The
+// voterSetsAfter returns the quorum at the end of entries, which follow a checkpoint with cs. The
 // roles in /ctl lag, because they are written after a change.
-func quorumAfter(cs *raftpb.ConfState, entries []*raftpb.Entry) quorum {
-	q := quorum{before: cs.GetVotersOutgoing(), after: cs.GetVoters()}
+func voterSetsAfter(cs *raftpb.ConfState, entries []*raftpb.Entry) voterSets {
+	q := voterSets{before: cs.GetVotersOutgoing(), after: cs.GetVoters()}
 	joint := len(q.before) > 0
 	if !joint {
 		q.before = q.after
@@ -40,14 +40,14 @@ func quorumAfter(cs *raftpb.ConfState, entries []*raftpb.Entry) quorum {
 			}
 		}
 	}
-	return quorum{slices.Sorted(slices.Values(q.before)), slices.Sorted(slices.Values(q.after))}
+	return voterSets{slices.Sorted(slices.Values(q.before)), slices.Sorted(slices.Values(q.after))}
 }
 
-func (q quorum) isChanging() bool { return !slices.Equal(q.before, q.after) }
+func (vs voterSets) isChanging() bool { return !slices.Equal(vs.before, vs.after) }
 
 // ids returns the ids of all voters, in order.
-func (q quorum) ids() []uint64 {
-	all := slices.Concat(q.before, q.after)
+func (vs voterSets) ids() []uint64 {
+	all := slices.Concat(vs.before, vs.after)
 	slices.Sort(all)
 	return slices.Compact(all)
 }

@@ -50,7 +50,7 @@ func TestQuorumAfter(t *testing.T) {
 		for name := range strings.FieldsSeq(c.log) {
 			log = append(log, entries[name])
 		}
-		if got := fmt.Sprint(quorumAfter(c.checkpoint, log)); got != c.want {
+		if got := fmt.Sprint(voterSetsAfter(c.checkpoint, log)); got != c.want {
 			t.Errorf("%q after %v: %s, want %s", c.log, c.checkpoint, got, c.want)
 		}
 	}
@@ -73,12 +73,12 @@ func TestLostInAChange(t *testing.T) {
 		{ids{1, 2, 5}, ids{1, 2, 6}, "b", "e may have later writes"},
 		{ids{1, 2, 5}, ids{1, 2, 6}, "b e", "<nil>"},
 	} {
-		r := &Recovery{quorum: quorum{c.before, c.after}}
-		for _, id := range r.quorum.ids() {
+		r := &Recovery{voterSets: voterSets{c.before, c.after}}
+		for _, id := range r.voterSets.ids() {
 			r.Voters = append(r.Voters, newVoter(id, files, []string{"a", "b"}))
 		}
-		a := &survivor{id: &datadir.Identity{ID: 1, Name: "a"}, starts: true}
-		if err := r.checkLost([]*survivor{a}, strings.Fields(c.lost)); !strings.HasPrefix(fmt.Sprint(err), c.want) {
+		a := &stoppedNode{id: &datadir.Identity{ID: 1, Name: "a"}, canStart: true}
+		if err := r.checkNeeded([]*stoppedNode{a}, strings.Fields(c.lost)); !strings.HasPrefix(fmt.Sprint(err), c.want) {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

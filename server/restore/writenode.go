@@ -33,8 +33,8 @@ func newTimeline() store.Restore {
 // only voter and has the state st. The log starts after st, so a joining node
 // receives a snapshot. The identity is written last, because no node starts without
 // it. st can't be used afterwards. onLoaded is as in Options.
-func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.Store, onLoaded func()) (*Restored, error) {
-	out := &Restored{
+func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.Store, onLoaded func()) (*Result, error) {
+	out := &Result{
 		Name: id.Name, Rev: st.Rev(), Files: st.Files(), Epoch: st.Config().Epoch,
 		Risen: st.Raised(), History: st.Config().History,
 	}

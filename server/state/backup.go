@@ -87,15 +87,15 @@ func (b *Backup) open(ctx context.Context) error {
 	if err := b.list(ctx); err != nil {
 		return err
 	}
-	records := until(ctx, image.Records)
-	drain := until(ctx, image.Drain) // for the last pass over the records
-	var copied int64                 // bytes in a second store
+	records := cancelable(ctx, image.Records)
+	drain := cancelable(ctx, image.Drain) // for the last pass over the records
+	var copied int64                      // bytes in a second store
 	if b.cfg.Omit != nil {
 		st, err := redact(drain, meta.Index, b.cfg.Omit)
 		if err != nil {
 			return err
 		}
-		records = until(ctx, st.Records)
+		records = cancelable(ctx, st.Records)
 		drain = records
 		copied = sizeOf(st)
 	}
@@ -114,7 +114,7 @@ func (b *Backup) open(ctx context.Context) error {
 func (b *Backup) write(ctx context.Context, out pipeWriter, meta checkpoint.Meta, records recordSource) {
 	b.writer.Go(func() {
 		stop := context.AfterFunc(ctx, func() { _ = out.CloseWithError(context.Cause(ctx)) })
-		_, err := checkpoint.Write(out, meta, checked(records))
+		_, err := checkpoint.WriteStream(out, meta, withHashCheck(records))
 		stop()
 		_ = out.CloseWithError(err) // always returns nil
 		b.release(err)
@@ -143,7 +143,7 @@ func (b *Backup) list(ctx context.Context) error {
 
 // measure sets Size and Summary.
 func (b *Backup) measure(meta checkpoint.Meta, records recordSource) (err error) {
-	b.Size, err = checkpoint.Length(meta, records, func(k, v []byte) {
+	b.Size, err = checkpoint.StreamLength(meta, records, func(k, v []byte) {
 		if sum, ok := store.Summarize(k, v); ok {
 			b.Summary = sum
 		}
@@ -239,8 +239,8 @@ func (b *Backup) mayRetain() int64 {
 	return max(least, b.cfg.Memory-b.cfg.Memory/4-used)
 }
 
-// until returns a source that fails with the cause of ctx once that is done.
-func until(ctx context.Context, from recordSource) recordSource {
+// cancelable returns a source that fails with the cause of ctx once that is done.
+func cancelable(ctx context.Context, from recordSource) recordSource {
 	return func(put func(k, v []byte) error) error {
 		return from(func(k, v []byte) error {
 			if ctx.Err() != nil {

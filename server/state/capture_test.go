@@ -14,7 +14,7 @@ import (
 
 // slowDB calls during before each record of a checkpoint or a stage.
 type slowDB struct {
-	OnDisk
+	DiskDB
 	during func(k []byte)
 }
 
@@ -24,7 +24,7 @@ type slowStage struct {
 }
 
 func (d slowDB) Commit(m checkpoint.Meta, records func(put func(k, v []byte) error, del func(k []byte) error) error) error {
-	return d.OnDisk.Commit(m, func(put func(k, v []byte) error, del func(k []byte) error) error {
+	return d.DiskDB.Commit(m, func(put func(k, v []byte) error, del func(k []byte) error) error {
 		return records(func(k, v []byte) error {
 			d.during(k)
 			return put(k, v)
@@ -33,11 +33,11 @@ func (d slowDB) Commit(m checkpoint.Meta, records func(put func(k, v []byte) err
 }
 
 func (d slowDB) Stage(m checkpoint.Meta) (Stage, error) {
-	s, err := d.OnDisk.Stage(m)
+	s, err := d.DiskDB.Stage(m)
 	return slowStage{s, d.during}, err
 }
 
-func (d slowDB) Install(s Stage) error { return d.OnDisk.Install(s.(slowStage).Stage) }
+func (d slowDB) Install(s Stage) error { return d.DiskDB.Install(s.(slowStage).Stage) }
 
 func (s slowStage) Put(k, v []byte) error {
 	s.during(k)
@@ -61,7 +61,7 @@ func TestSavedVersionsAreFreed(t *testing.T) {
 			first = weak.Make(e)
 		})
 		retained := true
-		m.db = slowDB{OnDisk{db}, func(k []byte) {
+		m.db = slowDB{DiskDB{db}, func(k []byte) {
 			if bytes.Contains(k, []byte("/z")) {
 				runtime.GC()
 				retained = first.Value() != nil

@@ -11,12 +11,12 @@ import (
 // after the first entry of each, so that a slow stream of writes is compared soon.
 const hashPeriod = 20 * time.Second
 
-// hashes reports the root hash at each log index that is a multiple of the field
+// hashReporter reports the root hash at each log index that is a multiple of the field
 // every, for comparison with the peers' hashes. Some log entries are not applied to
 // the store: a leader's empty first entry and membership changes. The hash is
 // recorded after the entry at that index was applied. If that entry is not applied,
 // the hash is recorded before the next entry is applied. Owned by the applier.
-type hashes struct {
+type hashReporter struct {
 	every  uint64
 	report func(index uint64, rev int64, hash uint64) // may be nil
 
@@ -32,14 +32,14 @@ type hashEntry struct {
 }
 
 // before is called before the entry at index is applied to st.
-func (h *hashes) before(index uint64, st *store.Store) {
+func (h *hashReporter) before(index uint64, st *store.Store) {
 	if b := (index - 1) / h.every * h.every; b > h.last {
 		h.due = append(h.due, hashEntry{b, st.Rev(), st.Hash()})
 	}
 }
 
 // after is called after the entry at index, with the timestamp now, was applied to st.
-func (h *hashes) after(index uint64, now int64, st *store.Store) {
+func (h *hashReporter) after(index uint64, now int64, st *store.Store) {
 	period := now / int64(hashPeriod)
 	if index%h.every == 0 || period != h.period {
 		h.due = append(h.due, hashEntry{index, st.Rev(), st.Hash()})
@@ -49,7 +49,7 @@ func (h *hashes) after(index uint64, now int64, st *store.Store) {
 }
 
 // flush reports the recorded hashes. The caller must not hold the state's lock.
-func (h *hashes) flush() {
+func (h *hashReporter) flush() {
 	for _, e := range h.due {
 		if h.report != nil {
 			h.report(e.index, e.rev, e.hash)
@@ -58,8 +58,8 @@ func (h *hashes) flush() {
 	h.due = h.due[:0]
 }
 
-// Entry describes a file or a directory, for comparison with other replicas.
-type Entry struct {
+// TreeEntry describes a file or a directory, for comparison with other replicas.
+type TreeEntry struct {
 	Name  string
 	IsDir bool
 	Rev   int64  // of a file: its last change
@@ -73,26 +73,26 @@ type Entry struct {
 // the lock only for short periods, like other reads. It returns the store's errors:
 // BadPath, and TooLate if rev is not in the history or drops out of it during the
 // call.
-func (m *Machine) Tree(dir string, rev int64) ([]Entry, error) {
+func (m *Machine) Tree(dir string, rev int64) ([]TreeEntry, error) {
 	if err := store.CheckPath(dir); err != nil {
 		return nil, err
 	}
 	glob := store.Below(dir)
 	prefix := strings.TrimSuffix(dir, "/") + "/"
 	scan := store.Scan{Rev: min(rev, m.Rev()), Visits: m.limits.Visits}
-	var entries []Entry
+	var entries []TreeEntry
 	at := map[string]int{} // index of each directory in entries
 	add := func(e *store.Event) bool {
 		name, _, below := strings.Cut(e.Path()[len(prefix):], "/")
 		if !below {
-			entries = append(entries, Entry{Name: name, Rev: e.Rev, Hash: e.Hash()})
+			entries = append(entries, TreeEntry{Name: name, Rev: e.Rev, Hash: e.Hash()})
 			return true
 		}
 		i, ok := at[name]
 		if !ok {
 			i = len(entries)
 			at[name] = i
-			entries = append(entries, Entry{Name: name, IsDir: true})
+			entries = append(entries, TreeEntry{Name: name, IsDir: true})
 		}
 		entries[i].Hash += e.Hash()
 		return true

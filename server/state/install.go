@@ -51,7 +51,7 @@ func (m *Machine) stage(meta consensus.Meta, r io.Reader) (Stage, error) {
 	}
 	return stageRecords(m.db, checkpoint.Meta(meta), func(put func(k, v []byte) error) error {
 		var c store.Checker
-		if err := records.Each(in.Next, through(&c, put)); err != nil || c.MayNeedSalvage() {
+		if err := records.Each(in.Next, checkThenPut(&c, put)); err != nil || c.MayNeedSalvage() {
 			return err
 		}
 		return c.Finish()
@@ -66,8 +66,8 @@ type readableStage interface {
 
 // install runs on the applier's goroutine, so nothing is applied meanwhile.
 func (m *Machine) install(stage Stage) error {
-	m.disk.Lock()
-	defer m.disk.Unlock()
+	m.diskMu.Lock()
+	defer m.diskMu.Unlock()
 	meta := stage.Meta()
 	readable, ok := stage.(readableStage)
 	if !ok {
@@ -112,10 +112,10 @@ func (m *Machine) reload(index uint64, from recordSource) (*store.Store, error) 
 	}
 	m.setStore(st)
 	m.hashes.last = index
-	follower := m.follower
+	follower := m.observer
 	m.mu.Unlock()
 
-	m.onNodes()
+	m.onControlFiles()
 	if follower != nil {
 		follower.Reset(st.Rev())
 	}

@@ -18,7 +18,7 @@ import (
 
 // observedDB calls during when a stage has loaded its first record.
 type observedDB struct {
-	OnDisk
+	DiskDB
 	during func()
 }
 
@@ -47,16 +47,16 @@ func (s observedStage) Load(fn func(k, v []byte) error) error {
 }
 
 // opaqueDB has stages that can't be read.
-type opaqueDB struct{ OnDisk }
+type opaqueDB struct{ DiskDB }
 
 type opaqueStage struct{ Stage }
 
 func (d opaqueDB) Stage(m checkpoint.Meta) (Stage, error) {
-	s, err := d.OnDisk.Stage(m)
+	s, err := d.DiskDB.Stage(m)
 	return opaqueStage{s}, err
 }
 
-func (d opaqueDB) Install(s Stage) error { return d.OnDisk.Install(s.(opaqueStage).Stage) }
+func (d opaqueDB) Install(s Stage) error { return d.DiskDB.Install(s.(opaqueStage).Stage) }
 
 // oldMachine returns a machine with the file /old in its checkpoint.
 func oldMachine(t *testing.T) (*checkpoint.DB, *Machine) {
@@ -93,7 +93,7 @@ func TestInstallDropsOldStoreFirst(t *testing.T) {
 		unsaved = weak.Make(e)
 	})
 	late := m.Checkpoint(consensus.Meta{Index: 2, Term: 1})
-	m.db = observedDB{OnDisk{db}, func() {
+	m.db = observedDB{DiskDB{db}, func() {
 		runtime.GC()
 		if old.Value() != nil || unsaved.Value() != nil {
 			t.Error("the old store is still in memory")
@@ -124,14 +124,14 @@ func TestDuringLoad(t *testing.T) {
 	meta, stream := snapshotAt(t, 20)
 	db, m := oldMachine(t)
 	read := make(chan int64, 1)
-	m.db = observedDB{OnDisk{db}, func() {
+	m.db = observedDB{DiskDB{db}, func() {
 		go m.View(func(st *store.Store) { read <- st.Rev() })
 		expired, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := m.Live(expired); err != nil {
 			t.Errorf("Live: %v", err)
 		}
-		if st, err := loadStore(OnDisk{db}); err != nil || st.Rev() != 1 {
+		if st, err := loadStore(DiskDB{db}); err != nil || st.Rev() != 1 {
 			t.Errorf("the disk doesn't have the old state: %v", err)
 		}
 	}}
@@ -169,7 +169,7 @@ func TestInvalidSnapshotLeavesOldState(t *testing.T) {
 		if got := fmt.Sprint(recover()); !strings.Contains(got, "matches its hashes, but does not load") {
 			t.Errorf("the install has ended with %s", got)
 		}
-		if st, err := loadStore(OnDisk{db}); err != nil || st.Rev() != 1 || db.Meta().Index != 1 {
+		if st, err := loadStore(DiskDB{db}); err != nil || st.Rev() != 1 || db.Meta().Index != 1 {
 			t.Errorf("the disk doesn't have the old state: %v", err)
 		}
 	}()
@@ -188,7 +188,7 @@ func recordMap(st *store.Store) map[string][]byte {
 func TestInstallOfUnreadableStage(t *testing.T) {
 	meta, stream := snapshotAt(t, 20)
 	db, m := oldMachine(t)
-	m.db = opaqueDB{OnDisk{db}}
+	m.db = opaqueDB{DiskDB{db}}
 	installSnapshot(t, m, meta, stream)
 	if m.Rev() != 20 || db.Meta().Index != meta.Index {
 		t.Errorf("rev %d in memory, and index %d on the disk", m.Rev(), db.Meta().Index)

@@ -58,8 +58,8 @@ type recordBatch struct {
 
 // add adds a record, like store.Loader.Add. An error in the record may be returned
 // later, by another call to add, wait or finish.
-func (p *recordLoader) add(key, value []byte) error {
-	k := p.batch
+func (rl *recordLoader) add(key, value []byte) error {
+	k := rl.batch
 	k.bytes = append(k.bytes, key...)
 	k.ends = append(k.ends, len(k.bytes))
 	k.bytes = append(k.bytes, value...)
@@ -67,36 +67,36 @@ func (p *recordLoader) add(key, value []byte) error {
 	if len(k.ends) < 2*batchRecords && len(k.bytes) < batchBytes {
 		return nil
 	}
-	if p.group == nil {
-		p.start()
+	if rl.group == nil {
+		rl.start()
 	}
 	select {
-	case p.batches <- k:
-	case <-p.failed:
-		return p.wait()
+	case rl.batches <- k:
+	case <-rl.failed:
+		return rl.wait()
 	}
 	select {
-	case p.batch = <-p.spare:
+	case rl.batch = <-rl.spare:
 	default:
-		p.batch = new(recordBatch)
+		rl.batch = new(recordBatch)
 	}
 	return nil
 }
 
-func (p *recordLoader) start() {
+func (rl *recordLoader) start() {
 	group, ctx := errgroup.WithContext(context.Background())
-	p.group = group
-	p.failed = ctx.Done()
-	p.batches, p.spare = make(chan *recordBatch, 2), make(chan *recordBatch, 4)
-	batches := p.batches
+	rl.group = group
+	rl.failed = ctx.Done()
+	rl.batches, rl.spare = make(chan *recordBatch, 2), make(chan *recordBatch, 4)
+	batches := rl.batches
 	decoded := make(chan []*store.Event, 4)
 	group.Go(func() error {
 		defer close(decoded)
-		return p.decode(ctx, batches, decoded)
+		return rl.decode(ctx, batches, decoded)
 	})
 	group.Go(func() error {
 		for events := range decoded {
-			if err := p.l.Link(events); err != nil {
+			if err := rl.l.Link(events); err != nil {
 				return err
 			}
 		}
@@ -105,9 +105,9 @@ func (p *recordLoader) start() {
 }
 
 // decode turns batches into events until batches is closed or ctx is done.
-func (p *recordLoader) decode(ctx context.Context, batches <-chan *recordBatch, decoded chan<- []*store.Event) error {
+func (rl *recordLoader) decode(ctx context.Context, batches <-chan *recordBatch, decoded chan<- []*store.Event) error {
 	for k := range batches {
-		events, err := k.events(p.l)
+		events, err := k.events(rl.l)
 		if err != nil {
 			return err
 		}
@@ -118,7 +118,7 @@ func (p *recordLoader) decode(ctx context.Context, batches <-chan *recordBatch, 
 		}
 		k.bytes, k.ends = k.bytes[:0], k.ends[:0]
 		select {
-		case p.spare <- k:
+		case rl.spare <- k:
 		default:
 		}
 	}
@@ -126,46 +126,46 @@ func (p *recordLoader) decode(ctx context.Context, batches <-chan *recordBatch, 
 }
 
 // events decodes the records with l.
-func (k *recordBatch) events(l *store.Loader) ([]*store.Event, error) {
-	all := make([]*store.Event, 0, len(k.ends)/2)
+func (b *recordBatch) events(l *store.Loader) ([]*store.Event, error) {
+	all := make([]*store.Event, 0, len(b.ends)/2)
 	start := 0
-	for i := 0; i < len(k.ends); i += 2 {
-		events, err := l.Decode(k.bytes[start:k.ends[i]], k.bytes[k.ends[i]:k.ends[i+1]])
+	for i := 0; i < len(b.ends); i += 2 {
+		events, err := l.Decode(b.bytes[start:b.ends[i]], b.bytes[b.ends[i]:b.ends[i+1]])
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, events...)
-		start = k.ends[i+1]
+		start = b.ends[i+1]
 	}
 	return all, nil
 }
 
 // wait waits until all batches that were passed on are in the tree, and returns the
 // first error. It may be called more than once.
-func (p *recordLoader) wait() error {
-	if p.group == nil {
+func (rl *recordLoader) wait() error {
+	if rl.group == nil {
 		return nil
 	}
-	if p.batches != nil {
-		close(p.batches)
-		p.batches = nil
+	if rl.batches != nil {
+		close(rl.batches)
+		rl.batches = nil
 	}
-	return p.group.Wait()
+	return rl.group.Wait()
 }
 
 // finish returns the store, like store.Loader.Salvage.
-func (p *recordLoader) finish(index uint64) (*store.Store, error) {
-	if err := p.wait(); err != nil {
+func (rl *recordLoader) finish(index uint64) (*store.Store, error) {
+	if err := rl.wait(); err != nil {
 		return nil, err
 	}
-	events, err := p.batch.events(p.l)
+	events, err := rl.batch.events(rl.l)
 	if err == nil {
-		err = p.l.Link(events)
+		err = rl.l.Link(events)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return p.l.Salvage(index)
+	return rl.l.Salvage(index)
 }
 
 // LoadBackup reads a backup into a store. It validates the data like a node that

@@ -216,7 +216,7 @@ func openMachineWith(t testing.TB, path string, cfg Config) (*checkpoint.DB, *Ma
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.DB = OnDisk{db}
+	cfg.DB = DiskDB{db}
 	m, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -264,7 +264,7 @@ func TestTree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	names := func(entries []Entry) (out []string) {
+	names := func(entries []TreeEntry) (out []string) {
 		for _, e := range entries {
 			out = append(out, fmt.Sprintf("%s %s %d", e.Name, map[bool]string{true: "dir", false: "file"}[e.IsDir], e.Rev))
 		}

@@ -9,11 +9,11 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// watchDB makes a database on disk verify all records that it reads, so that no damaged
+// verifyReads makes a database on disk verify all records that it reads, so that no damaged
 // state leaves the node as a snapshot or backup.
-func watchDB(db DB, onDamage func(error)) {
-	if d, ok := db.(OnDisk); ok {
-		d.Watch(checkpoint.Watch{NewChecker: func() checkpoint.Checker { return new(store.Checker) }, OnDamage: onDamage})
+func verifyReads(db DB, onDamage func(error)) {
+	if d, ok := db.(DiskDB); ok {
+		d.SetDamageHooks(checkpoint.DamageHooks{NewChecker: func() checkpoint.Checker { return new(store.Checker) }, OnDamage: onDamage})
 	}
 }
 
@@ -34,26 +34,26 @@ func (m *Machine) Rewrite(meta consensus.Meta) func() error {
 	return m.capture(meta, func(c *store.Capture) error {
 		// The image includes the changes of c. Reading c makes it let go of its versions.
 		_ = c.Records(func(_, _ []byte) error { return nil }, func([]byte) error { return nil })
-		return replaceRecords(m.db, checkpoint.Meta(meta), checked(image.Drain))
+		return replaceRecords(m.db, checkpoint.Meta(meta), withHashCheck(image.Drain))
 	})
 }
 
 // recordSource calls put with all records of a state, and returns the first error.
 type recordSource func(put func(k, v []byte) error) error
 
-// checked returns a source that fails if the records of from are damaged.
-func checked(from recordSource) recordSource {
+// withHashCheck returns a source that fails if the records of from are damaged.
+func withHashCheck(from recordSource) recordSource {
 	return func(put func(k, v []byte) error) error {
 		var c store.Checker
-		if err := from(through(&c, put)); err != nil {
+		if err := from(checkThenPut(&c, put)); err != nil {
 			return err
 		}
 		return c.Finish()
 	}
 }
 
-// through returns a function that adds a record to c, and then calls put with it.
-func through(c *store.Checker, put func(k, v []byte) error) func(k, v []byte) error {
+// checkThenPut returns a function that adds a record to c, and then calls put with it.
+func checkThenPut(c *store.Checker, put func(k, v []byte) error) func(k, v []byte) error {
 	return func(k, v []byte) error {
 		if err := c.Add(k, v); err != nil {
 			return err

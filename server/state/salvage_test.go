@@ -39,8 +39,8 @@ func TestDamagedHistory(t *testing.T) {
 			must(db.Commit(meta, func(put func(k, v []byte) error, _ func([]byte) error) error {
 				return records.Each(in.Next, put)
 			}))
-			db.Watch(checkpoint.Watch{}) // as after a start
-			m, err = New(Config{DB: OnDisk{db}})
+			db.SetDamageHooks(checkpoint.DamageHooks{}) // as after a start
+			m, err = New(Config{DB: DiskDB{db}})
 			must(err)
 		} else {
 			install, _, err := m.StageSnapshot(consensus.Meta(meta), bytes.NewReader(stream))

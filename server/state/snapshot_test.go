@@ -172,7 +172,7 @@ func FuzzStageSnapshot(f *testing.F) {
 			if err := install(); err != nil {
 				t.Fatal(err)
 			}
-			st, err := loadStore(OnDisk{db})
+			st, err := loadStore(DiskDB{db})
 			if err != nil {
 				t.Fatalf("the installed state does not load: %v", err)
 			}

@@ -12,9 +12,9 @@ import (
 const (
 	// ClaimInterval is the delay between two rounds of questions to the rivals.
 	ClaimInterval = 200 * time.Millisecond
-	// ClaimPatience limits the wait for a rival that accepts connections but gives
+	// ClaimTimeout limits the wait for a rival that accepts connections but gives
 	// no clear answer. Another program may be using the port.
-	ClaimPatience = 15 * time.Second
+	ClaimTimeout = 15 * time.Second
 	// CheckInterval is the interval at which a node checks whether its rivals serve
 	// another timeline.
 	CheckInterval = 10 * time.Second
@@ -23,46 +23,46 @@ const (
 	LeaderTimeout = 2 * time.Second
 )
 
-// State is the state of a rival.
-type State int
+// RivalState is the state of a rival.
+type RivalState int
 
 // States of a rival, as known to a node that claims the cluster.
 const (
-	Absent  State = iota // no node of this cluster that could serve
-	Unclear              // it has to be asked again
-	Younger              // claims the cluster too, but this node has precedence
-	Older                // serves the old timeline, which this node continues
-	Taken                // serves another new timeline, or has precedence over this node
+	RivalAbsent    RivalState = iota // no node of this cluster that could serve
+	RivalUnclear                     // it has to be asked again
+	RivalYields                      // claims the cluster too, but this node has precedence
+	RivalServesOld                   // serves the old timeline, which this node continues
+	RivalPrevails                    // serves another new timeline, or has precedence over this node
 )
 
 // Rival is the result of asking a rival.
 type Rival struct {
-	State State
+	State RivalState
 	// Serves means that the rival serves clients with another timeline, and does not
 	// only claim the cluster.
 	Serves bool
 }
 
-// Response returns the response to rivals while the node claims the cluster.
-func (n *Node) Response() *doozerpb.WhoResponse {
+// WhoResponse returns the response to rivals while the node claims the cluster.
+func (n *Node) WhoResponse() *doozerpb.WhoResponse {
 	leader := uint64(0)
 	if n.Origin.Claimed {
 		leader = n.ID
 	}
 	return &doozerpb.WhoResponse{
-		Header:      &doozerpb.Header{ClusterId: n.Cluster, Epoch: n.History.Epoch, Leader: leader},
-		Incarnation: n.Incarnation, BootstrapId: n.History.Random, Claims: true,
+		Header:      &doozerpb.Header{ClusterId: n.Cluster, Epoch: n.Timeline.Epoch, Leader: leader},
+		Incarnation: n.Incarnation, BootstrapId: n.Timeline.Random, Claims: true,
 	}
 }
 
-// Evaluate evaluates the response of a rival.
-func (n *Node) Evaluate(r *doozerpb.WhoResponse) Rival {
+// Classify evaluates the response of a rival.
+func (n *Node) Classify(r *doozerpb.WhoResponse) Rival {
 	h := r.GetHeader()
 	switch {
-	case h == nil || bytes.Equal(r.GetBootstrapId(), n.History.Random):
+	case h == nil || bytes.Equal(r.GetBootstrapId(), n.Timeline.Random):
 		return Rival{} // it is about to join, or belongs to this timeline
 	case len(h.GetClusterId()) == 0 && h.GetLeader() != 0:
-		return Rival{State: Unclear} // it has joined, but has not received its data yet
+		return Rival{State: RivalUnclear} // it has joined, but has not received its data yet
 	case !bytes.Equal(h.GetClusterId(), n.Cluster):
 		return Rival{}
 	}
@@ -70,70 +70,70 @@ func (n *Node) Evaluate(r *doozerpb.WhoResponse) Rival {
 }
 
 // stateOf returns the state of a node that has another timeline of the cluster.
-func (n *Node) stateOf(r *doozerpb.WhoResponse) State {
+func (n *Node) stateOf(r *doozerpb.WhoResponse) RivalState {
 	h := r.GetHeader()
 	o := n.Origin
 	leads := h.GetLeader() != 0
 	// Only the first node of a timeline claims the cluster, and it names itself as
 	// the leader if it has served before.
 	served := leads || !r.GetClaims()
-	newer := ID{h.GetEpoch(), r.GetBootstrapId()}.Newer(n.History)
+	newer := ID{h.GetEpoch(), r.GetBootstrapId()}.Newer(n.Timeline)
 	old := o != nil && h.GetEpoch() <= o.Epoch // this node continues its timeline
 	noMajority := h.GetAgeMs() >= uint64(LeaderTimeout.Milliseconds())
 	if o == nil || o.Claimed {
 		switch {
 		case served && newer:
-			return Taken // of two timelines that have served, the newer one continues
+			return RivalPrevails // of two timelines that have served, the newer one continues
 		case r.GetClaims():
-			return Younger // it gives up when it asks this node again
+			return RivalYields // it gives up when it asks this node again
 		case old, !leads && noMajority:
-			return Absent // it gives up when its peers reach this node
+			return RivalAbsent // it gives up when its peers reach this node
 		}
-		return Unclear // it gives up when it asks this node
+		return RivalUnclear // it gives up when it asks this node
 	}
 	switch {
 	case r.GetClaims() && (leads || newer):
-		return Taken
+		return RivalPrevails
 	case r.GetClaims():
-		return Younger
+		return RivalYields
 	case !leads && noMajority:
-		return Absent
+		return RivalAbsent
 	case !leads:
-		return Unclear // an election may be in progress
+		return RivalUnclear // an election may be in progress
 	case old:
-		return Older
+		return RivalServesOld
 	}
-	return Taken
+	return RivalPrevails
 }
 
-// Step is the next step of a node that claims the cluster, after it has asked all
+// ClaimStep is the next step of a node that claims the cluster, after it has asked all
 // rivals.
-type Step int
+type ClaimStep int
 
 // Steps of a claim.
 const (
-	Serve   Step = iota
-	Again        // ask again
-	Blocked      // exit; the node can start when the old nodes are stopped
-	Lost         // give up for good
+	Serve    ClaimStep = iota
+	AskAgain           // ask again
+	Blocked            // exit; the node can start when the old nodes are stopped
+	GiveUp             // give up for good
 )
 
-// Next returns the next step, and the address of the rival that is the reason for
+// NextClaimStep returns the next step, and the address of the rival that is the reason for
 // it. The keys of rivals are their addresses. patient means that rivals without a
 // clear answer get more time. A node also waits for rivals over which it has
 // precedence: such a rival may have asked before this node listened. Then the rival
 // serves soon, and this node must give up.
-func Next(rivals map[string]Rival, patient bool) (step Step, addr string) {
+func NextClaimStep(rivals map[string]Rival, patient bool) (step ClaimStep, addr string) {
 	for _, at := range slices.Sorted(maps.Keys(rivals)) {
 		r := rivals[at]
 		next := Serve
 		switch {
-		case r.State == Taken:
-			next = Lost
-		case r.State == Older:
+		case r.State == RivalPrevails:
+			next = GiveUp
+		case r.State == RivalServesOld:
 			next = Blocked
-		case r.State == Younger, r.State == Unclear && patient:
-			next = Again
+		case r.State == RivalYields, r.State == RivalUnclear && patient:
+			next = AskAgain
 		}
 		if next > step {
 			step, addr = next, at
@@ -142,13 +142,13 @@ func Next(rivals map[string]Rival, patient bool) (step Step, addr string) {
 	return step, addr
 }
 
-// Check evaluates the rivals of a node that serves. If the node must exit, because
+// CheckRivals evaluates the rivals of a node that serves. If the node must exit, because
 // a newer timeline has served, Check returns the address of one of its nodes.
 // Otherwise, it returns the addresses at which another timeline is served.
-func Check(rivals map[string]Rival) (newer string, others []string) {
+func CheckRivals(rivals map[string]Rival) (newer string, others []string) {
 	for _, at := range slices.Sorted(maps.Keys(rivals)) {
 		switch r := rivals[at]; {
-		case r.State == Taken:
+		case r.State == RivalPrevails:
 			return at, nil
 		case r.Serves:
 			others = append(others, at)

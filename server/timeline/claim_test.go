@@ -11,9 +11,9 @@ import (
 func TestStateOfRival(t *testing.T) {
 	own := ID{500, []byte("m")}
 	cluster := []byte("c")
-	stateOf := func(o *Origin, r *doozerpb.WhoResponse) State {
-		n := &Node{Cluster: cluster, History: own, Incarnation: []byte("i"), Origin: o}
-		return n.Evaluate(r).State
+	stateOf := func(o *Origin, r *doozerpb.WhoResponse) RivalState {
+		n := &Node{Cluster: cluster, Timeline: own, Incarnation: []byte("i"), Origin: o}
+		return n.Classify(r).State
 	}
 	who := func(epoch uint64, id string, leader, age uint64, claims bool) *doozerpb.WhoResponse {
 		return &doozerpb.WhoResponse{
@@ -28,22 +28,22 @@ func TestStateOfRival(t *testing.T) {
 	empty.Header.ClusterId = nil
 	for what, c := range map[string]struct {
 		r    *doozerpb.WhoResponse
-		want State
+		want RivalState
 	}{
-		"a node that joins":                    {&doozerpb.WhoResponse{}, Absent},
-		"a node of another cluster":            {other, Absent},
-		"a standby without data":               {empty, Unclear},
-		"a member of this timeline":            {who(500, "m", 1, 0, false), Absent},
-		"an old node without a majority":       {who(1, "x", 0, 60_000, false), Absent},
-		"an old node during an election":       {who(1, "x", 0, 100, false), Unclear},
-		"an old node with a majority":          {who(1, "x", 2, 0, false), Older},
-		"an earlier restore":                   {who(499, "x", 1, 0, false), Taken},
-		"a restore in the same epoch":          {who(500, "a", 1, 0, false), Taken},
-		"a claim of an earlier restore":        {who(499, "x", 0, 0, true), Younger},
-		"a claim of a later restore":           {who(501, "a", 0, 0, true), Taken},
-		"a claim in the same epoch, lower id":  {who(500, "a", 0, 0, true), Younger},
-		"a claim in the same epoch, higher id": {who(500, "z", 0, 0, true), Taken},
-		"an earlier restore that restarts":     {who(499, "x", 1, 0, true), Taken},
+		"a node that joins":                    {&doozerpb.WhoResponse{}, RivalAbsent},
+		"a node of another cluster":            {other, RivalAbsent},
+		"a standby without data":               {empty, RivalUnclear},
+		"a member of this timeline":            {who(500, "m", 1, 0, false), RivalAbsent},
+		"an old node without a majority":       {who(1, "x", 0, 60_000, false), RivalAbsent},
+		"an old node during an election":       {who(1, "x", 0, 100, false), RivalUnclear},
+		"an old node with a majority":          {who(1, "x", 2, 0, false), RivalServesOld},
+		"an earlier restore":                   {who(499, "x", 1, 0, false), RivalPrevails},
+		"a restore in the same epoch":          {who(500, "a", 1, 0, false), RivalPrevails},
+		"a claim of an earlier restore":        {who(499, "x", 0, 0, true), RivalYields},
+		"a claim of a later restore":           {who(501, "a", 0, 0, true), RivalPrevails},
+		"a claim in the same epoch, lower id":  {who(500, "a", 0, 0, true), RivalYields},
+		"a claim in the same epoch, higher id": {who(500, "z", 0, 0, true), RivalPrevails},
+		"an earlier restore that restarts":     {who(499, "x", 1, 0, true), RivalPrevails},
 	} {
 		if got := stateOf(&Origin{Epoch: 1}, c.r); got != c.want {
 			t.Errorf("%s: %d, want %d", what, got, c.want)
@@ -51,14 +51,14 @@ func TestStateOfRival(t *testing.T) {
 	}
 	for what, c := range map[string]struct {
 		r    *doozerpb.WhoResponse
-		want State
+		want RivalState
 	}{
-		"an old node with a majority":       {who(1, "x", 2, 0, false), Absent},
-		"an earlier restore":                {who(499, "x", 1, 0, false), Unclear},
-		"a later restore":                   {who(501, "x", 1, 0, false), Taken},
-		"a claim of a later restore":        {who(501, "x", 0, 0, true), Younger},
-		"an earlier restore that restarts":  {who(499, "x", 1, 0, true), Younger},
-		"a later restore that restarts too": {who(501, "x", 1, 0, true), Taken},
+		"an old node with a majority":       {who(1, "x", 2, 0, false), RivalAbsent},
+		"an earlier restore":                {who(499, "x", 1, 0, false), RivalUnclear},
+		"a later restore":                   {who(501, "x", 1, 0, false), RivalPrevails},
+		"a claim of a later restore":        {who(501, "x", 0, 0, true), RivalYields},
+		"an earlier restore that restarts":  {who(499, "x", 1, 0, true), RivalYields},
+		"a later restore that restarts too": {who(501, "x", 1, 0, true), RivalPrevails},
 	} {
 		if got := stateOf(&Origin{Epoch: 1, Claimed: true}, c.r); got != c.want {
 			t.Errorf("after the node has served, %s: %d, want %d", what, got, c.want)
@@ -69,7 +69,7 @@ func TestStateOfRival(t *testing.T) {
 // TestCheck checks when a node that serves gives up. A joined node has no origin.
 func TestCheck(t *testing.T) {
 	for _, o := range []*Origin{nil, {Epoch: 1, Claimed: true}} {
-		n := &Node{Cluster: []byte("c"), History: ID{500, []byte("m")}, Incarnation: []byte("i"), Origin: o}
+		n := &Node{Cluster: []byte("c"), Timeline: ID{500, []byte("m")}, Incarnation: []byte("i"), Origin: o}
 		for what, c := range map[string]struct {
 			epoch, leader, age uint64
 			id                 string
@@ -89,7 +89,7 @@ func TestCheck(t *testing.T) {
 				Claims:      c.claims,
 				Header:      &doozerpb.Header{ClusterId: n.Cluster, Epoch: c.epoch, Leader: c.leader, AgeMs: c.age},
 			}
-			newer, others := Check(map[string]Rival{"x:1": n.Evaluate(r)})
+			newer, others := CheckRivals(map[string]Rival{"x:1": n.Classify(r)})
 			if (newer != "") != c.newer || (len(others) > 0) != c.others {
 				t.Errorf("%s: %q, %q", what, newer, others)
 			}
@@ -113,7 +113,7 @@ func TestClaimsInAnyOrder(t *testing.T) {
 		nodes := make([]*node, 2+rnd.IntN(3))
 		for i := range nodes {
 			nodes[i] = &node{Node: Node{
-				ID: 1, Cluster: []byte("c"), History: ID{uint64(500 + rnd.IntN(2)), []byte{byte(rnd.IntN(200)), byte(i)}},
+				ID: 1, Cluster: []byte("c"), Timeline: ID{uint64(500 + rnd.IntN(2)), []byte{byte(rnd.IntN(200)), byte(i)}},
 				Incarnation: []byte{byte(i)}, Origin: &Origin{Epoch: 1},
 			}}
 		}
@@ -131,23 +131,23 @@ func TestClaimsInAnyOrder(t *testing.T) {
 				n.asked = map[string]Rival{}
 			case len(n.asked) < len(nodes)-1: // ask one more node
 				other := nodes[rnd.IntN(len(nodes))]
-				at := fmt.Sprint(other.History)
+				at := fmt.Sprint(other.Timeline)
 				if _, done := n.asked[at]; done || other == n {
 					continue
 				}
 				var r Rival
 				if other.listens {
-					response := other.Response()
+					response := other.WhoResponse()
 					response.Claims = !other.serves
-					r = n.Evaluate(response)
+					r = n.Classify(response)
 				}
 				n.asked[at] = r
 			default:
-				switch step, _ := Next(n.asked, true); step {
+				switch step, _ := NextClaimStep(n.asked, true); step {
 				case Serve:
 					n.Origin.Claimed = true
 					n.serves = true
-				case Again:
+				case AskAgain:
 					n.asked = map[string]Rival{}
 				default:
 					n.superseded, n.listens = true, false
@@ -155,7 +155,7 @@ func TestClaimsInAnyOrder(t *testing.T) {
 			}
 			if n.serves && served != n {
 				if served != nil && served.serves {
-					t.Fatalf("seed %d, run %d: %v and %v serve", seed, run, served.History, n.History)
+					t.Fatalf("seed %d, run %d: %v and %v serve", seed, run, served.Timeline, n.Timeline)
 				}
 				served = n
 			}

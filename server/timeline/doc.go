@@ -6,7 +6,7 @@
 // decide, since a restore is needed after the loss of the majority.
 //
 // A timeline has a number, which is called its epoch, and a random id. The name of this
-// package, Node.History and the protocol's Header.history use an older word for a
+// package, Node.Timeline and the protocol's Header.history use an older word for a
 // timeline. They have nothing to do with the store's history of changes.
 //
 // # Rule
@@ -23,7 +23,7 @@
 //
 //   - Before the first node of a timeline serves, and at each later start, it claims
 //     the cluster: it asks its rivals, the nodes of other timelines. See
-//     Node.Evaluate and Next.
+//     Node.Classify and Next.
 //   - Each node of a restored timeline asks its rivals when it starts, and then every
 //     CheckInterval. See Check.
 //   - A node of the original timeline has no rivals. It learns of a newer timeline when

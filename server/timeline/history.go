@@ -23,17 +23,17 @@ type ID struct {
 	Random []byte
 }
 
-// Newer reports whether h is newer than other. The timeline with the higher epoch is
+// Newer reports whether id is newer than other. The timeline with the higher epoch is
 // newer. If two restores have the same epoch, their random ids decide.
-func (h ID) Newer(other ID) bool {
-	return cmp.Or(cmp.Compare(h.Epoch, other.Epoch), bytes.Compare(h.Random, other.Random)) > 0
+func (id ID) Newer(other ID) bool {
+	return cmp.Or(cmp.Compare(id.Epoch, other.Epoch), bytes.Compare(id.Random, other.Random)) > 0
 }
 
 // Node describes a node to its rivals: the nodes of other timelines of its cluster.
 type Node struct {
 	ID          uint64
 	Cluster     []byte
-	History     ID
+	Timeline    ID
 	Incarnation []byte
 	// Origin is nil unless the node is the first one of a restored timeline. Other
 	// nodes never claim the cluster, since they join a timeline that serves.
@@ -55,7 +55,7 @@ type Origin struct {
 // RefusedByNewer reports whether a refusal comes from a newer timeline of the
 // cluster. The node must not serve the old one any more, even if it knows a leader.
 func (n *Node) RefusedByNewer(by *peerpb.Refusal) bool {
-	own := n.History.Epoch
+	own := n.Timeline.Epoch
 	return own != 0 && own < by.GetEpoch() && bytes.Equal(n.Cluster, by.GetClusterId())
 }
 

@@ -30,15 +30,15 @@ type awaiter struct {
 	before int64  // older files have a lower rev
 	atMost uint64 // number of older files that may remain
 
-	wake   chan struct{}        // has a token when the state may have changed
-	cutOff chan *doozerpb.Error // receives the error of a node that is cut off
-	sub    *subscription        // nil until the first wait
-	count  *subscription        // to glob; nil unless the awaiter waits for few files
-	share  *quota.Share         // share that the subscriptions count against
-	weight int                  // of sub in that share
-	newest *store.Event         // found by the last scan; nil if no older file exists
-	older  uint64               // number of files found by the last scan
-	rev    int64                // last rev at which the conditions held, and newest and older were correct
+	wake         chan struct{}        // has a token when the state may have changed
+	cutOff       chan *doozerpb.Error // receives the error of a node that is cut off
+	sub          *subscription        // nil until the first wait
+	countdownSub *subscription        // to glob; nil unless the awaiter waits for few files
+	share        *quota.Share         // share that the subscriptions count against
+	weight       int                  // of sub in that share
+	newest       *store.Event         // found by the last scan; nil if no older file exists
+	older        uint64               // number of files found by the last scan
+	rev          int64                // last rev at which the conditions held, and newest and older were correct
 }
 
 // Await waits until the request is satisfied or its time is up. If ctx is canceled
@@ -61,7 +61,7 @@ func (h *Hub) Await(ctx context.Context, who access.Caller, req *doozerpb.AwaitR
 		if e := reserveWatch(a.share, a.glob); e != nil {
 			return nil, e
 		}
-		a.count = h.subscribe(a.onWake, true, a.glob)
+		a.countdownSub = h.subscribe(a.onWake, true, a.glob)
 	}
 	timeout := time.NewTimer(time.Duration(req.WaitMs) * time.Millisecond)
 	defer timeout.Stop()
@@ -94,7 +94,7 @@ func (h *Hub) Await(ctx context.Context, who access.Caller, req *doozerpb.AwaitR
 		case <-h.Serving.Done():
 			return nil, wire.Stopping()
 		case <-h.Machine.QuarantineBegun():
-			return nil, h.quarantined()
+			return nil, h.quarantineError()
 		}
 	}
 }
@@ -147,13 +147,13 @@ func (a *awaiter) prepare(ctx context.Context) *doozerpb.Error {
 
 // scan reads the state, and starts the countdown for the files that are too many.
 func (a *awaiter) scan(ctx context.Context) *doozerpb.Error {
-	if a.count == nil {
+	if a.countdownSub == nil {
 		return a.read(ctx)
 	}
-	a.count.restartCountdown()
+	a.countdownSub.restartCountdown()
 	e := a.read(ctx)
 	if a.older > a.atMost {
-		a.count.extendCountdown(int(a.older - a.atMost))
+		a.countdownSub.extendCountdown(int(a.older - a.atMost))
 	}
 	return e
 }
@@ -170,9 +170,9 @@ func (a *awaiter) read(ctx context.Context) *doozerpb.Error {
 			a.h.Machine.ViewFor(a.who, func(v state.View) {
 				if sc.Rev == 0 {
 					a.rev = v.Rev()
-					e = v.Permit.Find(a.glob)
+					e = v.Permit.CheckGlob(a.glob)
 					if e == nil {
-						e = v.Holds(a.conds)
+						e = v.CheckConditions(a.conds)
 					}
 				}
 				if e == nil {
@@ -208,9 +208,9 @@ func (a *awaiter) visit(e *store.Event) bool {
 func (a *awaiter) changed() (changed bool, err *doozerpb.Error) {
 	var e *store.Error
 	a.h.Machine.ViewFor(a.who, func(v state.View) {
-		e = v.Permit.Find(a.glob)
+		e = v.Permit.CheckGlob(a.glob)
 		if e == nil {
-			e = v.Holds(a.conds)
+			e = v.CheckConditions(a.conds)
 		}
 		if e != nil {
 			return
@@ -221,7 +221,7 @@ func (a *awaiter) changed() (changed bool, err *doozerpb.Error) {
 			a.rev = v.Rev()
 		}
 	})
-	return changed || a.count != nil && a.count.countdownExpired(), wire.ErrorOf(e)
+	return changed || a.countdownSub != nil && a.countdownSub.countdownExpired(), wire.ErrorOf(e)
 }
 
 // satisfied reports whether the wait is over: few enough older files exist, or the newest
@@ -274,8 +274,8 @@ func (a *awaiter) close() {
 		a.share.Release(quota.Watches, a.weight)
 		a.sub.close()
 	}
-	if a.count != nil {
+	if a.countdownSub != nil {
 		releaseWatch(a.share, a.glob)
-		a.count.close()
+		a.countdownSub.close()
 	}
 }

@@ -28,7 +28,7 @@ func TestAwaitRefuses(t *testing.T) {
 			{"a condition on a directory", &doozerpb.AwaitRequest{Before: 1, Conditions: onDir}, doozerpb.Code_BAD_REQUEST},
 		} {
 			c.req.Glob = "/lock/*"
-			if _, e := h.Await(t.Context(), access.Anybody(""), c.req); e.GetCode() != c.want {
+			if _, e := h.Await(t.Context(), access.OpenCaller(""), c.req); e.GetCode() != c.want {
 				t.Errorf("%s: got %v, want %v", c.what, e, c.want)
 			}
 		}
@@ -42,7 +42,7 @@ func TestCanceledAwaitStopsItsScan(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, e := h.Await(ctx, access.Anybody(""), &doozerpb.AwaitRequest{Glob: "/lock/*", Before: 1})
+	_, e := h.Await(ctx, access.OpenCaller(""), &doozerpb.AwaitRequest{Glob: "/lock/*", Before: 1})
 	if e.GetCode() != doozerpb.Code_DEADLINE {
 		t.Errorf("got %v, want DEADLINE", e)
 	}

@@ -50,7 +50,7 @@ func newBatch(events []*store.Event) *batch {
 // encode encodes the events as fields of a WatchResponse. A full node has no room for garbage, so a
 // large batch refers to its values, or has a buffer of grpc's pool.
 func (b *batch) encode() mem.BufferSlice {
-	if nocopy.Suits(b.size, len(b.events)) {
+	if nocopy.IsWorthwhile(b.size, len(b.events)) {
 		// Can't fail, because all strings were checked for valid UTF-8 when received.
 		parts, _ := nocopy.Marshal(&doozerpb.WatchResponse{Events: b.decoded()})
 		return parts
@@ -71,8 +71,8 @@ func (b *batch) appendEvents(buf []byte) []byte {
 	return buf
 }
 
-// batches has the batches that are being sent. It is safe for concurrent use.
-type batches struct {
+// batchCache has the batches that are being sent. It is safe for concurrent use.
+type batchCache struct {
 	mu    sync.Mutex // guards byKey
 	byKey map[batchKey]*batch
 }
@@ -86,7 +86,7 @@ type batchKey struct {
 // read calls find in the caller's turn, and returns a batch with its result. It waits until the
 // node has memory for the batch. It keeps no events meanwhile, and calls find again afterwards.
 // room must be empty, and is empty on return. The caller must release the batch's grant.
-func (c *batches) read(ctx context.Context, room *quota.Reservation, find func() []*store.Event) (*batch, error) {
+func (c *batchCache) read(ctx context.Context, room *quota.Reservation, find func() []*store.Event) (*batch, error) {
 	defer room.Release()
 	var b *batch
 	err := room.Fill(ctx, func() bool {
@@ -98,14 +98,14 @@ func (c *batches) read(ctx context.Context, room *quota.Reservation, find func()
 
 // intern returns a batch with events, which may exist already. It returns nil if that needs more
 // memory than room can get.
-func (c *batches) intern(events []*store.Event, room *quota.Reservation) *batch {
+func (c *batchCache) intern(events []*store.Event, room *quota.Reservation) *batch {
 	if len(events) == 0 {
 		return newBatch(nil)
 	}
 	key := batchKey{events[0], events[len(events)-1], len(events)}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if b := c.byKey[key]; b != nil && slices.Equal(b.events, events) && b.grant.Hold() {
+	if b := c.byKey[key]; b != nil && slices.Equal(b.events, events) && b.grant.Retain() {
 		return b
 	}
 	if !room.Try(changes.Memory(events)) {
@@ -115,14 +115,14 @@ func (c *batches) intern(events []*store.Event, room *quota.Reservation) *batch 
 	if !room.Empty() && !room.InAllowance() {
 		c.byKey[key] = b
 	}
-	b.grant = room.Share(func() {
+	b.grant = room.ToGrant(func() {
 		c.remove(key, b)
 		b.pooled.Free()
 	})
 	return b
 }
 
-func (c *batches) remove(key batchKey, b *batch) {
+func (c *batchCache) remove(key batchKey, b *batch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.byKey[key] == b {

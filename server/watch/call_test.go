@@ -22,7 +22,7 @@ type textStream struct {
 
 func (s *textStream) SendMsg(m any) error {
 	var r doozerpb.WatchesResponse
-	if err := proto.Unmarshal(m.(*wire.Encoded).Parts.Materialize(), &r); err != nil {
+	if err := proto.Unmarshal(m.(*wire.EncodedMessage).Parts.Materialize(), &r); err != nil {
 		return err
 	}
 	s.responses++
@@ -47,8 +47,8 @@ type call struct {
 
 func newCall(t *testing.T, h *Hub, who access.Caller) *call {
 	c := new(call)
-	c.Stepper = h.Step(&c.stream)
-	c.t.who = who
+	c.Stepper = h.NewStepper(&c.stream)
+	c.set.who = who
 	t.Cleanup(c.Close)
 	return c
 }

@@ -39,7 +39,7 @@ func (f *feed) replaced() (n int) {
 	if f.overflow {
 		return allFiles
 	}
-	for _, e := range f.fresh {
+	for _, e := range f.matches {
 		if e.Created() != e.Rev {
 			n++
 		}

@@ -33,9 +33,9 @@ type Config struct {
 	// AppendHeader appends the encoded header of a response as field num of a
 	// message.
 	AppendHeader func(b []byte, num protowire.Number) []byte
-	// Denied records a watch that the access rules rejected, unless the whole call
+	// RecordDenial records a watch that the access rules rejected, unless the whole call
 	// fails.
-	Denied func(ctx context.Context, call, path string)
+	RecordDenial func(ctx context.Context, call, path string)
 }
 
 // Counters counts events sent to watches, overflows of their queues, and resyncs.
@@ -47,7 +47,7 @@ type Counters struct{ Events, Lags, Resyncs atomic.Uint64 }
 type Hub struct {
 	Config
 	revs    revWaiters
-	batches batches
+	batches batchCache
 
 	// rev is the last published rev. Each subscription either has queued all
 	// matching changes up to rev or is lagging.
@@ -62,8 +62,8 @@ type Hub struct {
 	index store.Index[*feed]
 	feeds map[string]*feed // by pattern
 	subs  map[*subscription]struct{}
-	// waiters has the subscriptions that end when the node is cut off; see onCutOff.
-	waiters map[*subscription]func(*doozerpb.Error)
+	// cutOffHandlers has the subscriptions that end when the node is cut off; see onCutOff.
+	cutOffHandlers map[*subscription]func(*doozerpb.Error)
 	// touched contains the feeds that the current publish has changed.
 	touched []*feed
 }
@@ -72,10 +72,10 @@ type Hub struct {
 // converted when it is first sent.
 type sharedEvent struct {
 	*store.Event
-	size  int // length of the encoded event
-	once  sync.Once
-	wire  mem.Buffer
-	local atomic.Pointer[doozerpb.Event]
+	size      int // length of the encoded event
+	once      sync.Once
+	wire      mem.Buffer
+	converted atomic.Pointer[doozerpb.Event]
 }
 
 func newSharedEvent(e *store.Event) *sharedEvent {
@@ -89,18 +89,18 @@ func (e *sharedEvent) buffer() mem.Buffer {
 	return e.wire
 }
 
-// decoded returns the event for a LocalStream.
+// decoded returns the event for a InProcessStream.
 func (e *sharedEvent) decoded() *doozerpb.Event {
-	if e.local.Load() == nil {
-		e.local.Store(wire.EventOf(e.Event, true))
+	if e.converted.Load() == nil {
+		e.converted.Store(wire.EventOf(e.Event, true))
 	}
-	return e.local.Load()
+	return e.converted.Load()
 }
 
 // subscription connects a watch or awaiter to the hub.
 type subscription struct {
 	hub   *Hub
-	feeds []membership // one for each glob; guarded by hub.mu
+	feeds []feedEntry // one for each glob; guarded by hub.mu
 	// onWake is called when popAll has something to return, possibly while holding
 	// hub.mu.
 	onWake func()
@@ -120,11 +120,11 @@ type subscription struct {
 func New(c Config) *Hub {
 	h := &Hub{
 		Config:  c,
-		batches: batches{byKey: map[batchKey]*batch{}}, feeds: map[string]*feed{},
-		subs: map[*subscription]struct{}{}, waiters: map[*subscription]func(*doozerpb.Error){},
+		batches: batchCache{byKey: map[batchKey]*batch{}}, feeds: map[string]*feed{},
+		subs: map[*subscription]struct{}{}, cutOffHandlers: map[*subscription]func(*doozerpb.Error){},
 	}
 	h.revs.limit = c.Limits.RevWaiters
-	c.Machine.Follow(h)
+	c.Machine.SetObserver(h)
 	return h
 }
 
@@ -156,7 +156,7 @@ func (s *subscription) close() {
 	h := s.hub
 	h.mu.Lock()
 	delete(h.subs, s)
-	delete(h.waiters, s)
+	delete(h.cutOffHandlers, s)
 	for _, m := range s.feeds {
 		h.leave(m)
 	}
@@ -183,13 +183,13 @@ func (h *Hub) waitPublish() {
 	defer h.mu.Unlock()
 }
 
-// Publish implements state.Follower.
+// Publish implements state.Observer.
 func (h *Hub) Publish(events []*store.Event, rev int64) {
 	h.publish(events)
 	h.revs.advance(rev)
 }
 
-// Reset implements state.Follower. Every watch must read the new state's history,
+// Reset implements state.Observer. Every watch must read the new state's history,
 // because the changes between the old and the new state were not published.
 func (h *Hub) Reset(rev int64) {
 	h.reset(rev)
@@ -204,14 +204,14 @@ func (s *subscription) push(f *feed, replaced int) {
 	switch {
 	case s.lagging:
 	case f.overflow,
-		len(s.queue)+len(f.fresh) > l.WatchEvents,
-		s.bytes+f.freshBytes > l.WatchBytes,
-		s.hub.queued.Load()+int64(f.freshBytes) > l.HubBytes:
+		len(s.queue)+len(f.matches) > l.WatchEvents,
+		s.bytes+f.matchBytes > l.WatchBytes,
+		s.hub.queued.Load()+int64(f.matchBytes) > l.HubBytes:
 		s.lag()
 	default:
-		s.queue = append(s.queue, f.fresh...)
-		s.bytes += f.freshBytes
-		s.hub.queued.Add(int64(f.freshBytes))
+		s.queue = append(s.queue, f.matches...)
+		s.bytes += f.matchBytes
+		s.hub.queued.Add(int64(f.matchBytes))
 	}
 	due := s.countDown(replaced)
 	s.mu.Unlock()

@@ -26,7 +26,7 @@ func openHub(t testing.TB, limits quota.Limits) (h *Hub, set func(path, value st
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = db.Close() })
-	m, err := state.New(state.Config{DB: state.OnDisk{DB: db}, Limits: limits.State})
+	m, err := state.New(state.Config{DB: state.DiskDB{DB: db}, Limits: limits.State})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func openHub(t testing.TB, limits quota.Limits) (h *Hub, set func(path, value st
 		Shares:       quota.NewShares(&limits, func() int64 { return int64(time.Hour) }, recorder),
 		ReadIndex:    func(context.Context) *doozerpb.Error { return nil },
 		AppendHeader: func(b []byte, _ protowire.Number) []byte { return b },
-		Denied:       func(context.Context, string, string) {},
+		RecordDenial: func(context.Context, string, string) {},
 	})
 	index := uint64(0)
 	return h, func(path, value string) {

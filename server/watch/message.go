@@ -12,7 +12,7 @@ import (
 // watchesResponse is a WatchesResponse under construction. It refers to the encoded
 // events instead of copying them.
 type watchesResponse struct {
-	t     *watchSet
+	set   *watchSet
 	parts mem.BufferSlice // without the header
 	size  int
 }
@@ -30,12 +30,12 @@ const (
 )
 
 // addQueued is like add, for a message of outbox. If x is a read, addQueued performs it.
-func (b *watchesResponse) addQueued(x *message) error {
+func (res *watchesResponse) addQueued(x *message) error {
 	if x.read == nil {
-		return b.add(x)
+		return res.add(x)
 	}
-	if !b.t.reserved.Empty() { // the read may wait for memory
-		if err := b.flush(); err != nil {
+	if !res.set.reserved.Empty() { // the read may wait for memory
+		if err := res.flush(); err != nil {
 			return err
 		}
 	}
@@ -43,14 +43,14 @@ func (b *watchesResponse) addQueued(x *message) error {
 	if x == nil {
 		return nil
 	}
-	return b.add(x)
+	return res.add(x)
 }
 
 // add appends x. If the response would become too large, add sends it first. Each
 // message of a Watch call is a separate response.
-func (b *watchesResponse) add(x *message) error {
-	if b.t.single {
-		return b.t.sendAlone(x)
+func (res *watchesResponse) add(x *message) error {
+	if res.set.single {
+		return res.set.sendAlone(x)
 	}
 	ids := 0
 	for _, id := range x.ids {
@@ -66,13 +66,13 @@ func (b *watchesResponse) add(x *message) error {
 		n += wire.BytesSize(len(why))
 	}
 	if x.grant() != nil {
-		b.t.reserved.Use(x.grant())
-	} else if b.size > 0 && b.size+n+events > b.t.hub.Limits.MessageBytes {
-		if err := b.flush(); err != nil {
+		res.set.reserved.UseGrant(x.grant())
+	} else if res.size > 0 && res.size+n+events > res.set.hub.Limits.MessageBytes {
+		if err := res.flush(); err != nil {
 			return err
 		}
 	}
-	alone, err := b.reserve(n + events)
+	alone, err := res.reserve(n + events)
 	if err != nil {
 		return err
 	}
@@ -86,53 +86,53 @@ func (b *watchesResponse) add(x *message) error {
 	head = wire.AppendUint(head, fieldToldRev, uint64(x.rev))
 	head = wire.AppendBytes(head, fieldToldError, why)
 	head = wire.AppendUint(head, fieldToldProgress, uint64(x.progressMs))
-	b.parts = x.appendEvents(append(b.parts, mem.SliceBuffer(head)))
-	b.size += len(head) + events
+	res.parts = x.appendEvents(append(res.parts, mem.SliceBuffer(head)))
+	res.size += len(head) + events
 	if alone || x.grant() != nil {
-		return b.flush() // the room covers no further events
+		return res.flush() // the room covers no further events
 	}
 	return nil
 }
 
 // reserve makes room for n more bytes. It prefers room for a full response. If that needs a wait,
-// it sends what b has, and reserves for these bytes alone, which may fit into the allowance.
-func (b *watchesResponse) reserve(n int) (alone bool, err error) {
-	room := b.t.reserved
-	limits := b.t.hub.Limits
+// it sends what res has, and reserves for these bytes alone, which may fit into the allowance.
+func (res *watchesResponse) reserve(n int) (alone bool, err error) {
+	room := res.set.reserved
+	limits := res.set.hub.Limits
 	full := min(max(n, limits.MessageBytes), limits.ResponseBytes)
-	if b.size+n < quota.SmallResponse || !room.Empty() || room.Try(full) {
+	if res.size+n < quota.SmallResponse || !room.Empty() || room.Try(full) {
 		return false, nil
 	}
-	if err := b.flush(); err != nil {
+	if err := res.flush(); err != nil {
 		return false, err
 	}
-	err = room.Await(b.t.ctx, n)
+	err = room.Await(res.set.ctx, n)
 	return !room.Empty(), err
 }
 
 // flush sends the message unless it is empty.
-func (b *watchesResponse) flush() error {
-	if len(b.parts) == 0 {
+func (res *watchesResponse) flush() error {
+	if len(res.parts) == 0 {
 		return nil
 	}
-	head := b.t.hub.AppendHeader(make([]byte, 0, 64), fieldSetHeader)
-	parts := append(mem.BufferSlice{mem.SliceBuffer(head)}, b.parts...)
-	b.parts, b.size = nil, 0
-	return b.t.stream.SendMsg(&wire.Encoded{Parts: parts})
+	head := res.set.hub.AppendHeader(make([]byte, 0, 64), fieldSetHeader)
+	parts := append(mem.BufferSlice{mem.SliceBuffer(head)}, res.parts...)
+	res.parts, res.size = nil, 0
+	return res.set.stream.SendMsg(&wire.EncodedMessage{Parts: parts})
 }
 
 // sendAlone sends x as a WatchResponse.
-func (t *watchSet) sendAlone(x *message) error {
+func (ws *watchSet) sendAlone(x *message) error {
 	if x.grant() != nil {
-		t.reserved.Use(x.grant())
-	} else if err := t.reserved.Await(t.ctx, x.eventBytes()); err != nil {
+		ws.reserved.UseGrant(x.grant())
+	} else if err := ws.reserved.Await(ws.ctx, x.eventBytes()); err != nil {
 		return err
 	}
-	head := t.hub.AppendHeader(make([]byte, 0, 96), wire.FieldWatchHeader)
+	head := ws.hub.AppendHeader(make([]byte, 0, 96), wire.FieldWatchHeader)
 	head = wire.AppendUint(head, wire.FieldWatchKind, uint64(x.kind))
 	head = wire.AppendUint(head, wire.FieldWatchRev, uint64(x.rev))
 	head = wire.AppendUint(head, wire.FieldWatchProgress, uint64(x.progressMs))
-	if local, ok := t.stream.(LocalStream); ok {
+	if local, ok := ws.stream.(InProcessStream); ok {
 		m := new(doozerpb.WatchResponse)
 		if err := proto.Unmarshal(head, m); err != nil {
 			return err
@@ -142,53 +142,53 @@ func (t *watchSet) sendAlone(x *message) error {
 	}
 	parts := make(mem.BufferSlice, 1, 2+len(x.events))
 	parts[0] = mem.SliceBuffer(head)
-	return t.stream.SendMsg(&wire.Encoded{Parts: x.appendEvents(parts)})
+	return ws.stream.SendMsg(&wire.EncodedMessage{Parts: x.appendEvents(parts)})
 }
 
-// LocalStream is implemented by the stream of a Watch call from inside the node. It gets
+// InProcessStream is implemented by the stream of a Watch call from inside the node. It gets
 // messages that were never encoded. Other watches share their events.
-type LocalStream interface {
+type InProcessStream interface {
 	SendDecoded(*doozerpb.WatchResponse) error
 }
 
-// grant returns the Grant that covers the events of x, or nil.
-func (x *message) grant() *quota.Grant {
-	if x.batch == nil {
+// grant returns the Grant that covers the events of m, or nil.
+func (m *message) grant() *quota.Grant {
+	if m.batch == nil {
 		return nil
 	}
-	return x.batch.grant
+	return m.batch.grant
 }
 
 // eventBytes returns the length of the encoded events, without encoding them.
-func (x *message) eventBytes() (n int) {
-	if x.batch != nil {
-		return x.batch.size
+func (m *message) eventBytes() (n int) {
+	if m.batch != nil {
+		return m.batch.size
 	}
-	for _, e := range x.events {
+	for _, e := range m.events {
 		n += wire.BytesSize(e.size)
 	}
 	return n
 }
 
 // appendEvents appends the encoded events to parts.
-func (x *message) appendEvents(parts mem.BufferSlice) mem.BufferSlice {
-	if x.batch != nil {
-		encoded := x.batch.encoded()
+func (m *message) appendEvents(parts mem.BufferSlice) mem.BufferSlice {
+	if m.batch != nil {
+		encoded := m.batch.encoded()
 		encoded.Ref()
 		return append(parts, encoded...)
 	}
-	for _, e := range x.events {
+	for _, e := range m.events {
 		parts = append(parts, e.buffer())
 	}
 	return parts
 }
 
-// decodedEvents returns the events for a LocalStream.
-func (x *message) decodedEvents() (events []*doozerpb.Event) {
-	if x.batch != nil {
-		return x.batch.decoded()
+// decodedEvents returns the events for a InProcessStream.
+func (m *message) decodedEvents() (events []*doozerpb.Event) {
+	if m.batch != nil {
+		return m.batch.decoded()
 	}
-	for _, e := range x.events {
+	for _, e := range m.events {
 		events = append(events, e.decoded())
 	}
 	return events

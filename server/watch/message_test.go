@@ -27,7 +27,7 @@ func (s releasingStream) SendMsg(any) error {
 func TestReadBeginsWithoutRoom(t *testing.T) {
 	h, _ := openHub(t, quota.Limits{})
 	room := h.Shares.Of(access.Permit{}).NewReservation()
-	b := &watchesResponse{t: &watchSet{hub: h, ctx: t.Context(), stream: releasingStream{room: room}, reserved: room}}
+	b := &watchesResponse{set: &watchSet{hub: h, ctx: t.Context(), stream: releasingStream{room: room}, reserved: room}}
 	large := &message{ids: make([]uint64, quota.SmallResponse)}
 	if err := b.addQueued(large); err != nil || room.Empty() {
 		t.Fatalf("a large message holds no room: %v", err)
@@ -45,7 +45,7 @@ func TestReadBeginsWithoutRoom(t *testing.T) {
 func TestFullResponseIsSent(t *testing.T) {
 	const size = 1000
 	h, set := openHub(t, quota.Limits{MessageBytes: size})
-	c := newCall(t, h, access.Anybody(""))
+	c := newCall(t, h, access.OpenCaller(""))
 	c.Open(1, &doozerpb.WatchRequest{Glob: "/*"})
 	c.want(t, "PROGRESS")
 
@@ -61,7 +61,7 @@ func TestFullResponseIsSent(t *testing.T) {
 func TestBatchEndsItsResponse(t *testing.T) {
 	h, _ := openHub(t, quota.Limits{})
 	room := h.Shares.Of(access.Permit{}).NewReservation()
-	b := &watchesResponse{t: &watchSet{hub: h, ctx: t.Context(), stream: releasingStream{room: room}, reserved: room}}
+	b := &watchesResponse{set: &watchSet{hub: h, ctx: t.Context(), stream: releasingStream{room: room}, reserved: room}}
 	large := &message{batch: h.batches.intern(revOf(1, 1000, "/a/%d"), room)}
 	if err := b.add(large); err != nil || b.size != 0 {
 		t.Errorf("add returned %v, and left %d bytes unsent", err, b.size)
@@ -73,7 +73,7 @@ func TestSmallEventsDoNotWaitForSlowReaders(t *testing.T) {
 	share := h.Shares.Of(access.Permit{})
 	share.NewReservation().Try(2 << 20)
 	room := quota.NewAllowance(func() error { return errors.New("it waits") }).NewReservation(share)
-	b := &watchesResponse{t: &watchSet{hub: h, ctx: t.Context(), stream: releasingStream{room: room}, reserved: room}}
+	b := &watchesResponse{set: &watchSet{hub: h, ctx: t.Context(), stream: releasingStream{room: room}, reserved: room}}
 	if err := b.add(&message{ids: make([]uint64, quota.SmallResponse)}); err != nil || b.size != 0 {
 		t.Errorf("%v, with %d bytes not sent", err, b.size)
 	}

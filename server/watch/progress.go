@@ -10,8 +10,8 @@ import (
 // A node with more than crowdStreams streams is crowded. A program usually has two: one
 // for its calls, and one for its watches.
 const (
-	crowdStreams = 1000
-	maxCrowding  = 5 * time.Second
+	crowdStreams       = 1000
+	maxCrowdedInterval = 5 * time.Second
 )
 
 // CountStream counts a stream toward Crowding until done is called. The hub counts the
@@ -21,13 +21,15 @@ func (h *Hub) CountStream() (done func()) {
 	return func() { h.streams.Add(-1) }
 }
 
-// Crowding returns SelfResponse.progress_ms: zero, or on a crowded node a second for
-// every crowdStreams streams, up to maxCrowding.
-func (h *Hub) Crowding() time.Duration { return min(h.crowdInterval(), maxCrowding) }
+// CrowdedProgressInterval returns SelfResponse.progress_ms: zero, or on a crowded node a second for
+// every crowdStreams streams, up to maxCrowdedInterval.
+func (h *Hub) CrowdedProgressInterval() time.Duration {
+	return min(h.uncappedProgressInterval(), maxCrowdedInterval)
+}
 
-// crowdInterval is Crowding without a limit. It is a whole number of seconds, so that
+// uncappedProgressInterval is Crowding without a limit. It is a whole number of seconds, so that
 // streams share their ticks.
-func (h *Hub) crowdInterval() time.Duration {
+func (h *Hub) uncappedProgressInterval() time.Duration {
 	streams := h.streams.Load()
 	if streams <= crowdStreams {
 		return 0
@@ -42,7 +44,7 @@ func (h *Hub) crowdInterval() time.Duration {
 func (h *Hub) progressInterval(req *doozerpb.WatchRequest) time.Duration {
 	allowed := time.Duration(req.MaxProgressMs) * time.Millisecond
 	requested := h.Limits.Progress(req.ProgressMs)
-	longer := min(h.crowdInterval(), allowed)
+	longer := min(h.uncappedProgressInterval(), allowed)
 	if longer <= requested || req.NoResync && h.historyIsShort() {
 		return requested
 	}
@@ -73,7 +75,7 @@ func untilTick(now time.Time, interval time.Duration) time.Duration {
 
 // progressMarks returns the progress marks that are due, and sets the intervals
 // until the next ones. Watches with equal marks share a message.
-func (t *watchSet) progressMarks(live []*watcher, now time.Time) []*message {
+func (ws *watchSet) progressMarks(live []*watcher, now time.Time) []*message {
 	if now.IsZero() {
 		return nil
 	}
@@ -87,7 +89,7 @@ func (t *watchSet) progressMarks(live []*watcher, now time.Time) []*message {
 		if !m.isDue(now) {
 			continue
 		}
-		m.interval = t.hub.progressInterval(m.req)
+		m.interval = ws.hub.progressInterval(m.req)
 		m.nextProgress = now.Add(m.interval)
 		k := mark{m.cursor, m.progressMs()}
 		x := by[k]
@@ -98,17 +100,17 @@ func (t *watchSet) progressMarks(live []*watcher, now time.Time) []*message {
 		}
 		x.ids = append(x.ids, m.id)
 	}
-	t.updateMinInterval()
+	ws.updateMinInterval()
 	return list
 }
 
 // updateMinInterval sets minInterval from the open watches.
-func (t *watchSet) updateMinInterval() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.minInterval = t.hub.Limits.WatchProgress
-	for _, m := range t.open {
-		t.minInterval = min(t.minInterval, m.interval)
+func (ws *watchSet) updateMinInterval() {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.minInterval = ws.hub.Limits.WatchProgress
+	for _, m := range ws.open {
+		ws.minInterval = min(ws.minInterval, m.interval)
 	}
 }
 

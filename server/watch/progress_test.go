@@ -99,7 +99,7 @@ func (s *markStream) Recv() (*doozerpb.WatchesRequest, error) {
 }
 
 func (s *markStream) SendMsg(m any) error {
-	b := m.(*wire.Encoded).Parts.Materialize()
+	b := m.(*wire.EncodedMessage).Parts.Materialize()
 	if s.open == nil {
 		var res doozerpb.WatchResponse
 		err := proto.Unmarshal(b, &res)
@@ -139,9 +139,9 @@ func TestProgressFollowsCrowd(t *testing.T) {
 			return s
 		}
 		single, alone, mixed := stream(), stream(flexible), stream(flexible, fixed)
-		wg.Go(func() { h.Watch(single, access.Anybody(""), flexible) })
-		wg.Go(func() { h.Watches(alone, access.Anybody(""), wg.Go) })
-		wg.Go(func() { h.Watches(mixed, access.Anybody(""), wg.Go) })
+		wg.Go(func() { h.Watch(single, access.OpenCaller(""), flexible) })
+		wg.Go(func() { h.Watches(alone, access.OpenCaller(""), wg.Go) })
+		wg.Go(func() { h.Watches(mixed, access.OpenCaller(""), wg.Go) })
 		for _, more := range []int64{0, 100_000, -100_000} {
 			h.streams.Add(more)
 			time.Sleep(time.Minute)

@@ -23,30 +23,30 @@ type feed struct {
 	subs list.List // of *subscription
 
 	// The matches of the current publish. If overflow is set, some are missing.
-	fresh      []*sharedEvent
-	freshBytes int
+	matches    []*sharedEvent
+	matchBytes int
 	overflow   bool
 }
 
-// membership is the place of a subscription in a feed.
-type membership struct {
+// feedEntry is the place of a subscription in a feed.
+type feedEntry struct {
 	feed    *feed
 	element *list.Element
 }
 
 // join adds s to the feed of g. The caller holds h.mu.
-func (h *Hub) join(s *subscription, g *store.Glob) membership {
+func (h *Hub) join(s *subscription, g *store.Glob) feedEntry {
 	f := h.feeds[g.String()]
 	if f == nil {
 		f = &feed{glob: g}
 		h.feeds[g.String()] = f
 		h.index.Add(g, f)
 	}
-	return membership{f, f.subs.PushBack(s)}
+	return feedEntry{f, f.subs.PushBack(s)}
 }
 
 // leave undoes join. The caller holds h.mu.
-func (h *Hub) leave(m membership) {
+func (h *Hub) leave(m feedEntry) {
 	f := m.feed
 	f.subs.Remove(m.element)
 	if f.subs.Len() == 0 {
@@ -82,15 +82,15 @@ func (h *Hub) match(events []*store.Event) (rest []*store.Event) {
 	var shared *sharedEvent // e, created for the first match
 	add := func(f *feed) {
 		h.touch(f)
-		if len(f.fresh) == h.Limits.WatchEvents {
+		if len(f.matches) == h.Limits.WatchEvents {
 			f.overflow = true
 			return
 		}
 		if shared == nil {
 			shared = newSharedEvent(e)
 		}
-		f.fresh = append(f.fresh, shared)
-		f.freshBytes += shared.size
+		f.matches = append(f.matches, shared)
+		f.matchBytes += shared.size
 	}
 	visits := publishVisits
 	for i := range events {
@@ -129,7 +129,7 @@ func (h *Hub) overflowNear(events []*store.Event) {
 
 // touch adds f to h.touched, unless the current publish has already changed f.
 func (h *Hub) touch(f *feed) {
-	if len(f.fresh) == 0 && !f.overflow {
+	if len(f.matches) == 0 && !f.overflow {
 		h.touched = append(h.touched, f)
 	}
 }
@@ -140,8 +140,8 @@ func (f *feed) flush() {
 	for element := f.subs.Front(); element != nil; element = element.Next() {
 		element.Value.(*subscription).push(f, replaced)
 	}
-	f.fresh = emptied(f.fresh)
-	f.freshBytes = 0
+	f.matches = emptied(f.matches)
+	f.matchBytes = 0
 	f.overflow = false
 }
 

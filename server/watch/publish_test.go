@@ -33,8 +33,8 @@ func TestLargeRevOverflows(t *testing.T) {
 	all := h.subscribe(func() {}, false, mustGlob(t, "/a/*"))
 	few := h.subscribe(func() {}, false, mustGlob(t, "/a/?"))
 	h.publish(revOf(1, 100, "/a/%d"))
-	if _, lagging := all.popAll(nil); !lagging || cap(h.feeds["/a/*"].fresh) > 20 {
-		t.Errorf("100 matches: lagging %v, with room for %d events", lagging, cap(h.feeds["/a/*"].fresh))
+	if _, lagging := all.popAll(nil); !lagging || cap(h.feeds["/a/*"].matches) > 20 {
+		t.Errorf("100 matches: lagging %v, with room for %d events", lagging, cap(h.feeds["/a/*"].matches))
 	}
 	if events, lagging := few.popAll(nil); lagging || len(events) != 10 {
 		t.Errorf("10 matches: %d events, lagging %v", len(events), lagging)

@@ -168,7 +168,7 @@ func (h *Hub) WaitRev(ctx context.Context, who access.Caller, rev int64) *doozer
 	select {
 	case err := <-done:
 		if err == nil {
-			return h.quarantined()
+			return h.quarantineError()
 		}
 		return h.RevError(err, rev)
 	case <-ctx.Done():
@@ -176,7 +176,7 @@ func (h *Hub) WaitRev(ctx context.Context, who access.Caller, rev int64) *doozer
 	case <-h.Serving.Done():
 		return wire.Stopping()
 	case <-h.Machine.QuarantineBegun():
-		return h.quarantined()
+		return h.quarantineError()
 	}
 }
 
@@ -190,8 +190,8 @@ func (h *Hub) RevError(err error, rev int64) *doozerpb.Error {
 	return wire.Errorf(doozerpb.Code_DEADLINE, "rev %d does not exist yet: the node is at %d", rev, h.Machine.Rev())
 }
 
-// quarantined returns an error if the node is quarantined.
-func (h *Hub) quarantined() *doozerpb.Error {
+// quarantineError returns an error if the node is quarantined.
+func (h *Hub) quarantineError() *doozerpb.Error {
 	if reason := h.Machine.Quarantined(); reason != "" {
 		return wire.Quarantined(reason)
 	}

@@ -15,7 +15,9 @@ const (
 	webCert = "cert web\n"
 )
 
-func webCaller() access.Caller { return access.NewCaller("", access.Shown{Names: []string{"web"}}, "") }
+func webCaller() access.Caller {
+	return access.NewCaller("", access.ProvenCredentials{Names: []string{"web"}}, "")
+}
 
 func TestLiveWatchHidesExceptions(t *testing.T) {
 	h, set := openHub(t, quota.Limits{})

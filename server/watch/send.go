@@ -9,39 +9,39 @@ import (
 )
 
 // send sends messages until the stream ends.
-func (t *watchSet) send() *doozerpb.Error {
-	every := t.hub.Limits.WatchProgress
+func (ws *watchSet) send() *doozerpb.Error {
+	every := ws.hub.Limits.WatchProgress
 	tick := time.NewTimer(untilTick(time.Now(), every))
 	defer tick.Stop()
 	for {
 		var now time.Time
 		select {
-		case <-t.wake:
-			if !t.single {
+		case <-ws.wake:
+			if !ws.single {
 				// If all processors are busy, this lets events that are being
 				// published join the message.
 				runtime.Gosched()
 			}
 		case now = <-tick.C:
 			tick.Reset(untilTick(time.Now(), every))
-		case <-t.ctx.Done():
+		case <-ws.ctx.Done():
 			return nil
-		case <-t.hub.Serving.Done():
+		case <-ws.hub.Serving.Done():
 			return wire.Stopping()
-		case <-t.hub.Machine.QuarantineBegun():
-			return t.hub.quarantined()
+		case <-ws.hub.Machine.QuarantineBegun():
+			return ws.hub.quarantineError()
 		}
-		if err := t.deliver(now); err != nil {
+		if err := ws.deliver(now); err != nil {
 			return nil // the stream is broken
 		}
-		t.mu.Lock()
-		over := t.receiveDone && len(t.open) == 0 || t.err != nil
-		e := t.err
-		if t.minInterval != every {
-			every = t.minInterval
+		ws.mu.Lock()
+		over := ws.receiveDone && len(ws.open) == 0 || ws.err != nil
+		e := ws.err
+		if ws.minInterval != every {
+			every = ws.minInterval
 			tick.Reset(untilTick(time.Now(), every))
 		}
-		t.mu.Unlock()
+		ws.mu.Unlock()
 		if over {
 			return e
 		}
@@ -50,28 +50,28 @@ func (t *watchSet) send() *doozerpb.Error {
 
 // deliver sends all queued messages and events. If now is not zero, it also sends
 // the progress marks that are due.
-func (t *watchSet) deliver(now time.Time) error {
-	if !t.single {
+func (ws *watchSet) deliver(now time.Time) error {
+	if !ws.single {
 		// Let a publish in progress finish, so that all its watches share a
 		// message.
-		t.hub.waitPublish()
+		ws.hub.waitPublish()
 	}
 	// Load hub.rev first: all changes up to that rev are already in the queues.
-	covered := t.hub.rev.Load()
-	out, ready := t.popWork(now)
-	b := watchesResponse{t: t}
+	covered := ws.hub.rev.Load()
+	out, ready := ws.popWork(now)
+	b := watchesResponse{set: ws}
 	for i := range out {
 		if err := b.addQueued(&out[i]); err != nil {
 			return err
 		}
 	}
-	live, list := t.collect(ready, covered)
+	live, list := ws.collect(ready, covered)
 	for i := range list {
 		x := &list[i]
-		t.hub.Counters.Events.Add(uint64(len(x.events) * len(x.ids)))
+		ws.hub.Counters.Events.Add(uint64(len(x.events) * len(x.ids)))
 		for len(x.events) > 0 {
 			part := *x
-			n := wholeRevs(x.events, t.hub.Limits.MessageBytes)
+			n := wholeRevs(x.events, ws.hub.Limits.MessageBytes)
 			part.events = x.events[:n]
 			part.rev = x.events[n-1].Rev
 			if err := b.add(&part); err != nil {
@@ -80,7 +80,7 @@ func (t *watchSet) deliver(now time.Time) error {
 			x.events = x.events[n:]
 		}
 	}
-	for _, x := range t.progressMarks(live, now) {
+	for _, x := range ws.progressMarks(live, now) {
 		if err := b.add(x); err != nil {
 			return err
 		}
@@ -92,25 +92,25 @@ func (t *watchSet) deliver(now time.Time) error {
 	}
 	clear(ready)
 	clear(list)
-	t.spareReady, t.spareList = ready[:0], list[:0]
+	ws.spareReady, ws.spareList = ready[:0], list[:0]
 	return err
 }
 
 // popWork returns the messages in outbox and the live watches that are ready. If
 // now is not zero, it adds the live watches whose progress mark is due.
-func (t *watchSet) popWork(now time.Time) ([]message, []*watcher) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	out, ready := t.outbox, t.ready
-	t.outbox = nil
-	t.ready = t.spareReady
-	t.spareReady = nil
-	if t.bytes > 0 {
-		t.bytes = 0
-		t.room.Notify()
+func (ws *watchSet) popWork(now time.Time) ([]message, []*watcher) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	out, ready := ws.outbox, ws.ready
+	ws.outbox = nil
+	ws.ready = ws.spareReady
+	ws.spareReady = nil
+	if ws.outboxSize > 0 {
+		ws.outboxSize = 0
+		ws.outboxDrained.Notify()
 	}
 	if !now.IsZero() {
-		for _, m := range t.open {
+		for _, m := range ws.open {
 			if m.live && !m.queued && m.isDue(now) {
 				m.queued = true
 				ready = append(ready, m)
@@ -129,9 +129,9 @@ func (t *watchSet) popWork(now time.Time) ([]message, []*watcher) {
 	return out, ready[:n]
 }
 
-// sameEvents is the key by which collect finds watches that have the same events to
+// eventsKey is the key by which collect finds watches that have the same events to
 // send: they have the same glob, first event and number of events.
-type sameEvents struct {
+type eventsKey struct {
 	glob  string
 	first *sharedEvent
 	n     int
@@ -141,11 +141,11 @@ type sameEvents struct {
 // share a message. A lagging watch starts to catch up, and the sender must not use
 // it until it is live again. collect returns the other watches, in the memory of
 // ready.
-func (t *watchSet) collect(ready []*watcher, covered int64) (live []*watcher, list []message) {
-	live, list = ready[:0], t.spareList
-	var by map[sameEvents]int // index in list; nil for a single watch
+func (ws *watchSet) collect(ready []*watcher, covered int64) (live []*watcher, list []message) {
+	live, list = ready[:0], ws.spareList
+	var by map[eventsKey]int // index in list; nil for a single watch
 	if len(ready) > 1 {
-		by = map[sameEvents]int{}
+		by = map[eventsKey]int{}
 	}
 	for _, m := range ready {
 		all, events, lagging, err := m.popEvents()
@@ -161,7 +161,7 @@ func (t *watchSet) collect(ready []*watcher, covered int64) (live []*watcher, li
 		m.popped = all
 		if len(events) > 0 {
 			m.cursor = events[len(events)-1].Rev
-			k := sameEvents{m.glob.String(), events[0], len(events)}
+			k := eventsKey{m.glob.String(), events[0], len(events)}
 			if i, ok := by[k]; ok {
 				list[i].ids = append(list[i].ids, m.id)
 			} else {

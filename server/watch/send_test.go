@@ -15,12 +15,12 @@ import (
 // keepStream is a stream that keeps the last message.
 type keepStream struct {
 	emptyStream
-	last *wire.Encoded
+	last *wire.EncodedMessage
 }
 
 // SendMsg implements grpc.ServerStream.
 func (s *keepStream) SendMsg(m any) error {
-	s.last = m.(*wire.Encoded)
+	s.last = m.(*wire.EncodedMessage)
 	return nil
 }
 
@@ -33,7 +33,7 @@ func TestDeliverShares(t *testing.T) {
 	steppers := make([]*Stepper, calls)
 	for i := range calls {
 		streams[i] = &keepStream{}
-		s, e := h.StepSingle(streams[i], &doozerpb.WatchRequest{Glob: "/**", Local: true})
+		s, e := h.NewSingleStepper(streams[i], &doozerpb.WatchRequest{Glob: "/**", Local: true})
 		if e != nil {
 			t.Fatal(e)
 		}
@@ -66,7 +66,7 @@ func TestDeliverShares(t *testing.T) {
 func TestDeliverDifferentQueues(t *testing.T) {
 	h, set := openHub(t, quota.Limits{})
 	stream := &keepStream{}
-	s := h.Step(stream)
+	s := h.NewStepper(stream)
 	defer s.Close()
 	deliver := func() {
 		if e := s.Deliver(time.Time{}); e != nil {

@@ -47,9 +47,9 @@ type watchSet struct {
 	ready []*watcher
 	// outbox has messages from other goroutines. room is notified when the sender
 	// empties outbox.
-	outbox []message
-	bytes  int
-	room   sleep.Broadcast
+	outbox        []message
+	outboxSize    int
+	outboxDrained sleep.Broadcast
 	// minInterval is the shortest interval between progress marks of any watch.
 	minInterval time.Duration
 	// receiveDone means that no more requests will arrive. err is the reason if it
@@ -59,9 +59,9 @@ type watchSet struct {
 	// closed means that the handler is returning, so no more goroutines may start.
 	closed bool
 
-	// turns has a token for each watch with a read in outbox. So the events of live watches
+	// readSlots has a token for each watch with a read in outbox. So the events of live watches
 	// don't wait behind thousands of reads.
-	turns chan struct{}
+	readSlots chan struct{}
 
 	// reserved is the room for the next message. It is owned by the sender.
 	reserved *quota.Reservation
@@ -88,11 +88,11 @@ type message struct {
 // outboxBytes is the size of outbox at which watches that catch up must wait, and the
 // receiver too.
 // markBytes is the approximate size of a message without events.
-// maxTurns is the number of reads in outbox.
+// maxQueuedReads is the number of reads in outbox.
 const (
-	outboxBytes = 1 << 20
-	markBytes   = 64
-	maxTurns    = 16
+	outboxBytes    = 1 << 20
+	markBytes      = 64
+	maxQueuedReads = 16
 )
 
 // Watch serves a Watch call. It returns the error that ended the watch, or nil if
@@ -118,7 +118,7 @@ func (h *Hub) newSet(stream grpc.ServerStream, who access.Caller) *watchSet {
 	t := &watchSet{
 		hub: h, who: who, stream: stream, wake: make(chan struct{}, 1),
 		open: map[uint64]*watcher{}, minInterval: h.Limits.WatchProgress,
-		turns: make(chan struct{}, maxTurns), reserved: quota.ReservationOf(stream.Context()),
+		readSlots: make(chan struct{}, maxQueuedReads), reserved: quota.ReservationOf(stream.Context()),
 	}
 	t.ctx, t.cancel = context.WithCancel(stream.Context())
 	h.streams.Add(1)
@@ -126,38 +126,38 @@ func (h *Hub) newSet(stream grpc.ServerStream, who access.Caller) *watchSet {
 }
 
 // receive opens and closes watches until the caller closes its side of the stream.
-func (t *watchSet) receive(stream grpc.BidiStreamingServer[doozerpb.WatchesRequest, doozerpb.WatchesResponse]) {
+func (ws *watchSet) receive(stream grpc.BidiStreamingServer[doozerpb.WatchesRequest, doozerpb.WatchesResponse]) {
 	for {
 		m, err := stream.Recv()
 		if err != nil {
-			t.mu.Lock()
-			t.receiveDone = true
+			ws.mu.Lock()
+			ws.receiveDone = true
 			if !errors.Is(err, io.EOF) {
-				t.err = wire.ReceiveError(err)
+				ws.err = wire.ReceiveError(err)
 			}
-			t.mu.Unlock()
-			t.signal()
+			ws.mu.Unlock()
+			ws.signal()
 			return
 		}
 		for _, id := range m.Close {
-			t.closeWatch(id, nil)
+			ws.closeWatch(id, nil)
 		}
-		t.openWatches(m.Open)
+		ws.openWatches(m.Open)
 	}
 }
 
 // openWatches opens the watches in list. All that need a majority share one
 // ReadIndex call.
-func (t *watchSet) openWatches(list []*doozerpb.WatchesRequest_Open) {
+func (ws *watchSet) openWatches(list []*doozerpb.WatchesRequest_Open) {
 	var local, global []*watcher
 	for _, o := range list {
 		// Wait until the caller has read the errors of earlier requests. Otherwise they
 		// would accumulate while it only sends.
-		if t.lockForMessage(t.ctx) != nil {
+		if ws.lockForMessage(ws.ctx) != nil {
 			return
 		}
-		t.mu.Unlock()
-		switch m := t.accept(o); {
+		ws.mu.Unlock()
+		switch m := ws.accept(o); {
 		case m == nil:
 		case m.req.Local:
 			local = append(local, m)
@@ -166,41 +166,41 @@ func (t *watchSet) openWatches(list []*doozerpb.WatchesRequest_Open) {
 		}
 	}
 	if len(local) > 0 {
-		t.spawn(func() { t.start(local) })
+		ws.spawn(func() { ws.start(local) })
 	}
 	if len(global) > 0 {
-		t.spawn(func() {
-			if e := t.hub.ReadIndex(t.ctx); e != nil {
+		ws.spawn(func() {
+			if e := ws.hub.ReadIndex(ws.ctx); e != nil {
 				for _, m := range global {
-					t.closeWatch(m.id, e)
+					ws.closeWatch(m.id, e)
 				}
 				return
 			}
-			t.start(global)
+			ws.start(global)
 		})
 	}
 }
 
 // accept registers a watch and returns it for start. If that fails, accept queues
 // the error for the caller and returns nil.
-func (t *watchSet) accept(o *doozerpb.WatchesRequest_Open) *watcher {
-	m := &watcher{hub: t.hub, set: t, id: o.Id, ids: []uint64{o.Id}, req: o.Watch}
+func (ws *watchSet) accept(o *doozerpb.WatchesRequest_Open) *watcher {
+	m := &watcher{hub: ws.hub, set: ws, id: o.Id, ids: []uint64{o.Id}, req: o.Watch}
 	if m.req == nil {
 		m.req = &doozerpb.WatchRequest{}
 	}
-	m.interval = t.hub.progressInterval(m.req)
-	m.nextProgress = t.hub.Now().Add(m.interval)
-	m.ctx, m.cancel = context.WithCancel(t.ctx)
+	m.interval = ws.hub.progressInterval(m.req)
+	m.nextProgress = ws.hub.Now().Add(m.interval)
+	m.ctx, m.cancel = context.WithCancel(ws.ctx)
 	e := m.parse()
-	if e == nil && m.req.Local && t.hub.CheckLocal != nil {
-		e = t.hub.CheckLocal()
+	if e == nil && m.req.Local && ws.hub.CheckLocal != nil {
+		e = ws.hub.CheckLocal()
 	}
 	if e == nil {
-		e = t.reserve(m)
+		e = ws.reserve(m)
 	}
 	if e != nil {
 		m.cancel()
-		t.fail(o.Id, e)
+		ws.fail(o.Id, e)
 		return nil
 	}
 	return m
@@ -208,18 +208,18 @@ func (t *watchSet) accept(o *doozerpb.WatchesRequest_Open) *watcher {
 
 // reserve checks the rate limit and share of the caller's identity, and then calls
 // add.
-func (t *watchSet) reserve(m *watcher) *doozerpb.Error {
-	permit := t.hub.Machine.Permit(t.who)
-	m.share = t.hub.Shares.Of(permit)
-	if !t.single { // the gate has counted a Watch call
-		if e := m.share.Request(permit.Limit()); e != nil {
+func (ws *watchSet) reserve(m *watcher) *doozerpb.Error {
+	permit := ws.hub.Machine.Permit(ws.who)
+	m.share = ws.hub.Shares.Of(permit)
+	if !ws.single { // the gate has counted a Watch call
+		if e := m.share.CheckRate(permit.Limit()); e != nil {
 			return e
 		}
 	}
 	if e := reserveWatch(m.share, m.glob); e != nil {
 		return e
 	}
-	e := t.add(m)
+	e := ws.add(m)
 	if e != nil {
 		releaseWatch(m.share, m.glob)
 	}
@@ -227,53 +227,53 @@ func (t *watchSet) reserve(m *watcher) *doozerpb.Error {
 }
 
 // add adds m to the open watches.
-func (t *watchSet) add(m *watcher) *doozerpb.Error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (ws *watchSet) add(m *watcher) *doozerpb.Error {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
 	switch {
-	case t.closed:
+	case ws.closed:
 		return wire.Stopping() // the caller will not receive it
-	case m.id == 0 || t.open[m.id] != nil:
+	case m.id == 0 || ws.open[m.id] != nil:
 		return wire.Errorf(doozerpb.Code_BAD_REQUEST, "watch id %d is 0 or already open", m.id)
 	}
-	t.open[m.id] = m
-	t.minInterval = min(t.minInterval, m.interval)
+	ws.open[m.id] = m
+	ws.minInterval = min(ws.minInterval, m.interval)
 	return nil
 }
 
 // spawn runs fn on a goroutine that close waits for. It does nothing if the set is
 // already closed.
-func (t *watchSet) spawn(fn func()) {
-	if t.manual || t.single {
+func (ws *watchSet) spawn(fn func()) {
+	if ws.manual || ws.single {
 		fn()
 		return
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !t.closed {
-		t.wg.Go(fn)
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if !ws.closed {
+		ws.wg.Go(fn)
 	}
 }
 
 // start subscribes the watches in list and starts them. A watch that begins with
 // only a progress mark starts on this goroutine, any other on a goroutine of its
 // own.
-func (t *watchSet) start(list []*watcher) {
+func (ws *watchSet) start(list []*watcher) {
 	for _, m := range list {
-		sub := t.hub.subscribe(m.onWake, false, m.glob)
-		t.mu.Lock()
+		sub := ws.hub.subscribe(m.onWake, false, m.glob)
+		ws.mu.Lock()
 		m.sub = sub
 		closed := m.closed
-		t.mu.Unlock()
+		ws.mu.Unlock()
 		if closed {
 			sub.close()
 			continue
 		}
 		if !m.req.Local {
-			sub.onCutOff(func(e *doozerpb.Error) { t.closeWatch(m.id, e) })
+			sub.onCutOff(func(e *doozerpb.Error) { ws.closeWatch(m.id, e) })
 		}
 		if m.req.Snapshot || m.req.From > 0 {
-			t.spawn(func() { m.goLive(m.start()) })
+			ws.spawn(func() { m.goLive(m.start()) })
 		} else {
 			m.goLive(m.start())
 		}
@@ -282,30 +282,30 @@ func (t *watchSet) start(list []*watcher) {
 
 // fail queues an error of a watch for the caller, even if outbox is full. The error
 // of the only watch ends the call.
-func (t *watchSet) fail(id uint64, e *doozerpb.Error) {
-	if e.Code == doozerpb.Code_DENIED && !t.single {
-		t.hub.Denied(t.ctx, wire.VerbWatch.String(), e.Path)
+func (ws *watchSet) fail(id uint64, e *doozerpb.Error) {
+	if e.Code == doozerpb.Code_DENIED && !ws.single {
+		ws.hub.RecordDenial(ws.ctx, wire.VerbWatch.String(), e.Path)
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.single {
-		t.err = e
-		t.signal()
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if ws.single {
+		ws.err = e
+		ws.signal()
 		return
 	}
-	t.appendMessage(message{ids: []uint64{id}, err: e}, markBytes+len(e.Message)+len(e.Path))
+	ws.appendMessage(message{ids: []uint64{id}, err: e}, markBytes+len(e.Message)+len(e.Path))
 }
 
-// lockForMessage waits until outbox has room and locks t.mu. If ctx is done earlier,
-// it returns an error and doesn't lock t.mu.
-func (t *watchSet) lockForMessage(ctx context.Context) error {
+// lockForMessage waits until outbox has room and locks ws.mu. If ctx is done earlier,
+// it returns an error and doesn't lock ws.mu.
+func (ws *watchSet) lockForMessage(ctx context.Context) error {
 	for {
-		t.mu.Lock()
-		if t.bytes < outboxBytes || t.manual {
+		ws.mu.Lock()
+		if ws.outboxSize < outboxBytes || ws.manual {
 			return nil
 		}
-		room := t.room.Next()
-		t.mu.Unlock()
+		room := ws.outboxDrained.Next()
+		ws.mu.Unlock()
 		select {
 		case <-room:
 		case <-ctx.Done():
@@ -314,11 +314,11 @@ func (t *watchSet) lockForMessage(ctx context.Context) error {
 	}
 }
 
-// appendMessage adds a message to outbox. The caller holds t.mu.
-func (t *watchSet) appendMessage(x message, size int) {
-	t.outbox = append(t.outbox, x)
-	t.bytes += size
-	t.signal()
+// appendMessage adds a message to outbox. The caller holds ws.mu.
+func (ws *watchSet) appendMessage(x message, size int) {
+	ws.outbox = append(ws.outbox, x)
+	ws.outboxSize += size
+	ws.signal()
 }
 
 // goLive passes w to the sender or, if err is not nil, closes it.
@@ -358,43 +358,43 @@ func (w *watcher) onWake() {
 }
 
 // closeWatch closes a watch. If e is not nil, it is sent to the caller.
-func (t *watchSet) closeWatch(id uint64, e *doozerpb.Error) {
-	t.mu.Lock()
-	m := t.open[id]
+func (ws *watchSet) closeWatch(id uint64, e *doozerpb.Error) {
+	ws.mu.Lock()
+	m := ws.open[id]
 	if m == nil {
-		t.mu.Unlock()
+		ws.mu.Unlock()
 		return
 	}
-	delete(t.open, id)
+	delete(ws.open, id)
 	m.closed, m.live = true, false
 	sub := m.sub
-	t.mu.Unlock()
+	ws.mu.Unlock()
 	m.cancel()
 	releaseWatch(m.share, m.glob)
 	if sub != nil {
 		sub.close()
 	}
 	if e != nil {
-		t.fail(id, e)
+		ws.fail(id, e)
 	} else {
-		t.signal() // the call may be over
+		ws.signal() // the call may be over
 	}
 }
 
-func (t *watchSet) signal() { sleep.Wake(t.wake) }
+func (ws *watchSet) signal() { sleep.Wake(ws.wake) }
 
 // close closes all watches and waits for their goroutines.
-func (t *watchSet) close() {
-	t.cancel()
-	t.mu.Lock()
-	if !t.closed {
-		t.hub.streams.Add(-1)
+func (ws *watchSet) close() {
+	ws.cancel()
+	ws.mu.Lock()
+	if !ws.closed {
+		ws.hub.streams.Add(-1)
 	}
-	t.closed = true
-	ids := slices.Collect(maps.Keys(t.open))
-	t.mu.Unlock()
+	ws.closed = true
+	ids := slices.Collect(maps.Keys(ws.open))
+	ws.mu.Unlock()
 	for _, id := range ids {
-		t.closeWatch(id, nil)
+		ws.closeWatch(id, nil)
 	}
-	t.wg.Wait()
+	ws.wg.Wait()
 }

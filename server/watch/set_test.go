@@ -14,17 +14,17 @@ import (
 	"google.golang.org/grpc"
 )
 
-// sendOnly is the stream of a caller that opens invalid watches without end and reads
+// sendOnlyStream is the stream of a caller that opens invalid watches without end and reads
 // no responses.
-type sendOnly struct {
+type sendOnlyStream struct {
 	grpc.BidiStreamingServer[doozerpb.WatchesRequest, doozerpb.WatchesResponse]
 	ctx      context.Context
 	received int
 }
 
-func (s *sendOnly) Context() context.Context { return s.ctx }
+func (s *sendOnlyStream) Context() context.Context { return s.ctx }
 
-func (s *sendOnly) Recv() (*doozerpb.WatchesRequest, error) {
+func (s *sendOnlyStream) Recv() (*doozerpb.WatchesRequest, error) {
 	s.received++
 	if s.received > 1000 {
 		<-s.ctx.Done() // the test has failed
@@ -39,7 +39,7 @@ func (s *sendOnly) Recv() (*doozerpb.WatchesRequest, error) {
 	return &doozerpb.WatchesRequest{Open: list}, nil
 }
 
-func (s *sendOnly) SendMsg(any) error {
+func (s *sendOnlyStream) SendMsg(any) error {
 	<-s.ctx.Done()
 	return errors.New("canceled")
 }
@@ -50,10 +50,10 @@ func TestUnreadErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, _ := openHub(t, quota.Limits{})
 		ctx, cancel := context.WithCancel(t.Context())
-		s := &sendOnly{ctx: ctx}
+		s := &sendOnlyStream{ctx: ctx}
 		done := make(chan struct{}, 2)
 		go func() {
-			h.Watches(s, access.Anybody(""), func(receive func()) {
+			h.Watches(s, access.OpenCaller(""), func(receive func()) {
 				go func() { receive(); done <- struct{}{} }()
 			})
 			done <- struct{}{}
@@ -70,7 +70,7 @@ func TestUnreadErrors(t *testing.T) {
 
 func TestOpenWithoutAWatch(t *testing.T) {
 	h, _ := openHub(t, quota.Limits{})
-	c := newCall(t, h, access.Anybody(""))
+	c := newCall(t, h, access.OpenCaller(""))
 	c.Open(1, nil)
 	c.want(t, "BAD_GLOB")
 }
@@ -79,7 +79,7 @@ func TestOpenWithoutAWatch(t *testing.T) {
 func TestDeliveryMakesRoomInTheOutbox(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, _ := openHub(t, quota.Limits{})
-		set := h.newSet(new(keepStream), access.Anybody(""))
+		set := h.newSet(new(keepStream), access.OpenCaller(""))
 		defer set.close()
 		set.fail(1, &doozerpb.Error{Message: strings.Repeat("x", outboxBytes)})
 		go set.openWatches([]*doozerpb.WatchesRequest_Open{{Id: 2, Watch: &doozerpb.WatchRequest{Glob: "/a"}}})

@@ -11,43 +11,43 @@ import (
 
 // Stepper is a Watch or Watches call without goroutines. Its caller decides when
 // messages are sent. A watch that catches up does so in a single step.
-type Stepper struct{ t *watchSet }
+type Stepper struct{ set *watchSet }
 
-// Step returns a Stepper for a Watches call. Deliver sends to stream.
-func (h *Hub) Step(stream grpc.ServerStream) *Stepper {
-	t := h.newSet(stream, access.Anybody(""))
+// NewStepper returns a Stepper for a Watches call. Deliver sends to stream.
+func (h *Hub) NewStepper(stream grpc.ServerStream) *Stepper {
+	t := h.newSet(stream, access.OpenCaller(""))
 	t.manual = true
 	return &Stepper{t}
 }
 
-// StepSingle is Step for a Watch call. It starts the watch at this node's current
+// NewSingleStepper is Step for a Watch call. It starts the watch at this node's current
 // rev, without asking a majority even if the request is not local, and sends the
 // first messages.
-func (h *Hub) StepSingle(stream grpc.ServerStream, req *doozerpb.WatchRequest) (*Stepper, *doozerpb.Error) {
-	s := h.Step(stream)
-	s.t.single = true
+func (h *Hub) NewSingleStepper(stream grpc.ServerStream, req *doozerpb.WatchRequest) (*Stepper, *doozerpb.Error) {
+	s := h.NewStepper(stream)
+	s.set.single = true
 	s.Open(1, req)
-	if e := s.t.err; e != nil {
+	if e := s.set.err; e != nil {
 		s.Close()
 		return nil, e
 	}
 	return s, nil
 }
 
-// Open opens a watch, like StepSingle.
+// Open opens a watch, like NewSingleStepper.
 func (s *Stepper) Open(id uint64, req *doozerpb.WatchRequest) {
-	if w := s.t.accept(&doozerpb.WatchesRequest_Open{Id: id, Watch: req}); w != nil {
-		s.t.start([]*watcher{w})
+	if w := s.set.accept(&doozerpb.WatchesRequest_Open{Id: id, Watch: req}); w != nil {
+		s.set.start([]*watcher{w})
 	}
 }
 
 // Waiting reports whether Deliver has work.
-func (s *Stepper) Waiting() bool { return len(s.t.wake) > 0 }
+func (s *Stepper) Waiting() bool { return len(s.set.wake) > 0 }
 
 // Lagging reports whether a queue has overflowed. The next events then come from
 // the store's history, which may omit some changes of volatile files.
 func (s *Stepper) Lagging() bool {
-	for _, w := range s.t.open {
+	for _, w := range s.set.open {
 		w.sub.mu.Lock()
 		lagging := w.sub.lagging
 		w.sub.mu.Unlock()
@@ -62,16 +62,16 @@ func (s *Stepper) Lagging() bool {
 // marks that are due. It returns an error if the call has failed.
 func (s *Stepper) Deliver(now time.Time) *doozerpb.Error {
 	select {
-	case <-s.t.wake:
+	case <-s.set.wake:
 	default:
 	}
-	if err := s.t.deliver(now); err != nil {
+	if err := s.set.deliver(now); err != nil {
 		return wire.Errorf(doozerpb.Code_INTERNAL, "%v", err)
 	}
-	return s.t.err
+	return s.set.err
 }
 
 // CloseWatch closes one watch, and Close ends the call.
-func (s *Stepper) CloseWatch(id uint64) { s.t.closeWatch(id, nil) }
+func (s *Stepper) CloseWatch(id uint64) { s.set.closeWatch(id, nil) }
 
-func (s *Stepper) Close() { s.t.close() }
+func (s *Stepper) Close() { s.set.close() }

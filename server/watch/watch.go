@@ -42,9 +42,9 @@ type watcher struct {
 	spare  []*sharedEvent // memory for the next popAll
 	rules  *access.Table  // rules that last permitted the watch; nil before the first check
 	permit access.Permit  // the caller's rights by rules
-	// outdated is set when the caller may read other files than before, so that it
+	// needsSnapshot is set when the caller may read other files than before, so that it
 	// needs a snapshot.
-	outdated bool
+	needsSnapshot bool
 
 	// Only the sender changes these, and only while the watch is live.
 	interval     time.Duration // between progress marks
@@ -96,12 +96,12 @@ func (w *watcher) reach() (r store.Reach) {
 type wireError struct{ e *doozerpb.Error }
 
 // Error implements error.
-func (t *wireError) Error() string { return t.e.Message }
+func (we *wireError) Error() string { return we.e.Message }
 
 // start sends the first message and the snapshot, if requested. The subscription
 // already exists, so changes after any rev that start reads will be queued.
 func (w *watcher) start() error {
-	if err := w.permitted(); err != nil {
+	if err := w.checkRights(); err != nil {
 		return err
 	}
 	if w.req.Snapshot {
@@ -133,7 +133,7 @@ func (w *watcher) start() error {
 // before later events are queued.
 func (w *watcher) popEvents() (all, events []*sharedEvent, lagging bool, err error) {
 	all, lagging = w.sub.popAll(w.spare)
-	if err := w.permitted(); err != nil {
+	if err := w.checkRights(); err != nil {
 		return nil, nil, false, err
 	}
 	w.spare = nil
@@ -141,7 +141,7 @@ func (w *watcher) popEvents() (all, events []*sharedEvent, lagging bool, err err
 	for len(events) > 0 && events[0].Rev <= w.cursor {
 		events = events[1:]
 	}
-	if w.outdated {
+	if w.needsSnapshot {
 		return all, nil, true, nil
 	}
 	if w.permit.HidesAny() {
@@ -150,18 +150,18 @@ func (w *watcher) popEvents() (all, events []*sharedEvent, lagging bool, err err
 	return all, events, lagging, nil
 }
 
-// permitted returns an error if the current access rules don't allow the watch. It
+// checkRights returns an error if the current access rules don't allow the watch. It
 // sets outdated if they have other exceptions than before.
-func (w *watcher) permitted() error {
+func (w *watcher) checkRights() error {
 	t := w.hub.Machine.Rules()
 	if until := w.permit.Expires(); t == w.rules && (until.IsZero() || time.Now().Before(until)) {
 		return nil
 	}
 	permit := t.Permit(w.set.who)
-	if err := permit.Find(w.glob); err != nil {
+	if err := permit.CheckGlob(w.glob); err != nil {
 		return &wireError{wire.ErrorOf(err)}
 	}
-	w.outdated = w.outdated || w.rules != nil && permit.Exceptions() != w.permit.Exceptions()
+	w.needsSnapshot = w.needsSnapshot || w.rules != nil && permit.Exceptions() != w.permit.Exceptions()
 	w.rules, w.permit = t, permit
 	return nil
 }
@@ -187,8 +187,8 @@ func wholeRevs(events []*sharedEvent, bytes int) int {
 // again while the watch reads, and the hub's work would be wasted. A watch that is
 // slower than the writers stays in catchUp and costs the hub nothing.
 func (w *watcher) catchUp() error {
-	if w.outdated {
-		w.outdated = false
+	if w.needsSnapshot {
+		w.needsSnapshot = false
 		return w.resync()
 	}
 	resumed := false
@@ -238,7 +238,7 @@ func (w *watcher) interrupted() error {
 	case <-w.hub.Serving.Done():
 		return &wireError{wire.Stopping()}
 	case <-w.hub.Machine.QuarantineBegun():
-		return &wireError{w.hub.quarantined()}
+		return &wireError{w.hub.quarantineError()}
 	default:
 		return w.ctx.Err()
 	}
@@ -338,11 +338,11 @@ func (w *watcher) sendRead(kind doozerpb.WatchResponse_Kind, rev int64, find fin
 		return w.send(m)
 	}
 	select {
-	case t.turns <- struct{}{}:
+	case t.readSlots <- struct{}{}:
 	case <-w.ctx.Done():
 		return w.ctx.Err()
 	}
-	defer func() { <-t.turns }()
+	defer func() { <-t.readSlots }()
 	done := make(chan error, 1)
 	err := w.send(&message{read: func() *message {
 		m, err := w.read(kind, rev, find)

@@ -21,7 +21,7 @@ func TestRevLeavesTheHistory(t *testing.T) {
 		write("/a", "v")
 	}
 	g, _ := store.CompileGlob("/**")
-	w := &watcher{hub: h, set: h.Step(emptyStream{}).t, glob: g, ctx: t.Context()}
+	w := &watcher{hub: h, set: h.NewStepper(emptyStream{}).set, glob: g, ctx: t.Context()}
 	if err := w.sendFiles(h.Machine.Oldest() - 1); err != errTooLate {
 		t.Errorf("snapshot: %v", err)
 	}
@@ -36,12 +36,12 @@ func TestSnapshotOfNothing(t *testing.T) {
 	h, write := openHub(t, quota.Limits{})
 	write("/a", "1")
 	g, _ := store.CompileGlob("/**")
-	s := h.Step(emptyStream{})
-	w := &watcher{hub: h, set: s.t, glob: g, ctx: t.Context()}
+	s := h.NewStepper(emptyStream{})
+	w := &watcher{hub: h, set: s.set, glob: g, ctx: t.Context()}
 	if err := w.sendFiles(0); err != nil {
 		t.Error(err)
 	}
-	if len(s.t.outbox) > 0 {
+	if len(s.set.outbox) > 0 {
 		t.Error("a message with files that are newer than the snapshot")
 	}
 }
@@ -56,7 +56,7 @@ func TestSnapshotComesInParts(t *testing.T) {
 		h, set := openHub(t, limits)
 		set("/a", "v")
 		set("/b", "v")
-		c := newCall(t, h, access.Anybody(""))
+		c := newCall(t, h, access.OpenCaller(""))
 		c.Open(1, &doozerpb.WatchRequest{Glob: "/*", Snapshot: true})
 		c.want(t, "PROGRESS", "SNAPSHOT /a", "SNAPSHOT /b", "SNAPSHOT_END")
 	}
@@ -68,7 +68,7 @@ func TestQuarantineEndsASnapshot(t *testing.T) {
 	set("/a", "v")
 	set("/b", "v")
 	h.Machine.SetQuarantine("its hash differs")
-	c := newCall(t, h, access.Anybody(""))
+	c := newCall(t, h, access.OpenCaller(""))
 	c.Open(1, &doozerpb.WatchRequest{Glob: "/*", Snapshot: true})
 	c.want(t, "PROGRESS", "SNAPSHOT /a", "QUARANTINED")
 }

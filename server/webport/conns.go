@@ -12,10 +12,10 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/transfer"
 )
 
-// conns limits the open connections of a Server. At the limit, a new connection
+// connLimiter limits the open connections of a Server. At the limit, a new connection
 // replaces the longest idle connection. So probes get a connection even if clients
 // keep many idle ones.
-type conns struct {
+type connLimiter struct {
 	limit   int
 	surplus func(conns int) // called for each closed connection; may be nil
 
@@ -40,89 +40,89 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 
 // change implements http.Server.ConnState. http.Server treats a connection that
 // change closes as if the client had closed it.
-func (s *conns) change(c net.Conn, state http.ConnState) {
+func (cl *connLimiter) change(c net.Conn, state http.ConnState) {
 	switch state {
 	case http.StateNew:
-		if closed := s.add(c); closed != nil {
+		if closed := cl.add(c); closed != nil {
 			if t, ok := closed.(*tls.Conn); ok {
 				closed = t.NetConn() // closing t could block on its client
 			}
 			_ = closed.Close()
-			if s.surplus != nil {
-				s.surplus(s.limit)
+			if cl.surplus != nil {
+				cl.surplus(cl.limit)
 			}
 		}
 	case http.StateClosed, http.StateHijacked:
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.remove(c)
+		cl.mu.Lock()
+		defer cl.mu.Unlock()
+		cl.remove(c)
 	}
 }
 
 // add adds c and returns the connection to close, if there are too many.
-func (s *conns) add(c net.Conn) (closed net.Conn) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.open == nil {
-		s.open = map[net.Conn]*openConn{}
+func (cl *connLimiter) add(c net.Conn) (closed net.Conn) {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	if cl.open == nil {
+		cl.open = map[net.Conn]*openConn{}
 	}
-	s.open[c] = &openConn{idle: s.idle.PushBack(c)}
-	if len(s.open) <= s.limit {
+	cl.open[c] = &openConn{idle: cl.idle.PushBack(c)}
+	if len(cl.open) <= cl.limit {
 		return nil
 	}
-	closed = s.idle.Front().Value.(net.Conn)
-	s.remove(closed)
+	closed = cl.idle.Front().Value.(net.Conn)
+	cl.remove(closed)
 	return closed
 }
 
-// remove removes c, unless it was removed before. The caller holds s.mu.
-func (s *conns) remove(c net.Conn) {
-	if o := s.open[c]; o != nil {
-		delete(s.open, c)
+// remove removes c, unless it was removed before. The caller holds cl.mu.
+func (cl *connLimiter) remove(c net.Conn) {
+	if o := cl.open[c]; o != nil {
+		delete(cl.open, c)
 		if o.http2 {
-			s.http2--
+			cl.http2--
 		}
 		if o.idle != nil {
-			s.idle.Remove(o.idle)
+			cl.idle.Remove(o.idle)
 		}
 	}
 }
 
 // reserveHTTP2 reports whether c may use HTTP/2. If so, c counts against
 // maxHTTP2Conns until it is closed.
-func (s *conns) reserveHTTP2(c net.Conn) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	o := s.open[c]
-	if o != nil && !o.http2 && s.http2 < maxHTTP2Conns {
+func (cl *connLimiter) reserveHTTP2(c net.Conn) bool {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	o := cl.open[c]
+	if o != nil && !o.http2 && cl.http2 < maxHTTP2Conns {
 		o.http2 = true
-		s.http2++
+		cl.http2++
 	}
 	return o != nil && o.http2
 }
 
 // begin records that a request has begun. The caller must call end after it.
-func (s *conns) begin(r *http.Request) (end func()) {
+func (cl *connLimiter) begin(r *http.Request) (end func()) {
 	c, _ := r.Context().Value(connKey{}).(net.Conn)
-	s.count(c, 1)
-	return func() { s.count(c, -1) }
+	cl.count(c, 1)
+	return func() { cl.count(c, -1) }
 }
 
 // count adds n to the requests in progress on c.
-func (s *conns) count(c net.Conn, n int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	o := s.open[c]
+func (cl *connLimiter) count(c net.Conn, n int) {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	o := cl.open[c]
 	if o == nil {
 		return // closed
 	}
 	if o.idle != nil {
-		s.idle.Remove(o.idle)
+		cl.idle.Remove(o.idle)
 		o.idle = nil
 	}
 	o.requests += n
 	if o.requests == 0 {
-		o.idle = s.idle.PushBack(c)
+		o.idle = cl.idle.PushBack(c)
 	}
 }
 

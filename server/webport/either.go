@@ -13,17 +13,17 @@ import (
 // tlsHandshake is the first byte of a TLS connection. No HTTP request starts with it.
 const tlsHandshake = 0x16
 
-// eitherListener accepts connections with and without TLS. Both use HTTP/1.1.
-type eitherListener struct {
+// optionalTLSListener accepts connections with and without TLS. Both use HTTP/1.1.
+type optionalTLSListener struct {
 	net.Listener
 	config *tls.Config
 }
 
-func newEitherListener(lis net.Listener, base *tls.Config) net.Listener {
+func newOptionalTLSListener(lis net.Listener, base *tls.Config) net.Listener {
 	config := base.Clone()
 	config.NextProtos = []string{"http/1.1"}
 	config.GetConfigForClient = requireALPN
-	return eitherListener{lis, config}
+	return optionalTLSListener{lis, config}
 }
 
 // requireALPN responds like a port without TLS to a handshake that names no protocol.
@@ -41,12 +41,12 @@ func requireALPN(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 
 // Accept implements net.Listener. It doesn't wait for the first byte, so the server's
 // limits and timeouts also apply to a silent connection.
-func (l eitherListener) Accept() (net.Conn, error) {
+func (l optionalTLSListener) Accept() (net.Conn, error) {
 	raw, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	c := &eitherConn{Conn: raw}
+	c := &optionalTLSConn{Conn: raw}
 	c.chosen = sync.OnceValue(func() net.Conn {
 		peeked := peekedConn{raw, bufio.NewReaderSize(raw, 1)}
 		if first, err := peeked.r.Peek(1); err == nil && first[0] == tlsHandshake {
@@ -57,20 +57,20 @@ func (l eitherListener) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// eitherConn is a connection whose first byte decides whether it has TLS.
-type eitherConn struct {
+// optionalTLSConn is a connection whose first byte decides whether it has TLS.
+type optionalTLSConn struct {
 	net.Conn
 	chosen func() net.Conn // its first call waits for the first byte
 }
 
-func (c *eitherConn) Read(p []byte) (int, error)  { return c.chosen().Read(p) }
-func (c *eitherConn) Write(p []byte) (int, error) { return c.chosen().Write(p) }
+func (c *optionalTLSConn) Read(p []byte) (int, error)  { return c.chosen().Read(p) }
+func (c *optionalTLSConn) Write(p []byte) (int, error) { return c.chosen().Write(p) }
 
 // NetConn lets transfer.LinkOf find the socket.
-func (c *eitherConn) NetConn() net.Conn { return c.Conn }
+func (c *optionalTLSConn) NetConn() net.Conn { return c.Conn }
 
 // CloseWrite lets net/http deliver an error to a client that is still sending.
-func (c *eitherConn) CloseWrite() error {
+func (c *optionalTLSConn) CloseWrite() error {
 	if raw, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return raw.CloseWrite()
 	}
@@ -85,10 +85,10 @@ type peekedConn struct {
 
 func (c peekedConn) Read(p []byte) (int, error) { return c.r.Read(p) }
 
-// setTLS sets r.TLS if r came over an eitherConn with TLS. net/http does that only for
+// setTLS sets r.TLS if r came over an optionalTLSConn with TLS. net/http does that only for
 // a tls.Conn.
 func setTLS(r *http.Request) {
-	c, ok := r.Context().Value(connKey{}).(*eitherConn)
+	c, ok := r.Context().Value(connKey{}).(*optionalTLSConn)
 	if !ok {
 		return
 	}

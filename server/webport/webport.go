@@ -98,7 +98,7 @@ type Server struct {
 	ready chan struct{} // has a token for each running probe
 	live  chan struct{}
 	pages chan struct{} // has a token for each request for Page
-	conns conns
+	conns connLimiter
 
 	// wg counts the pending requests and the running probes, which can outlive
 	// their requests. mu guards closed, which Close sets before it waits for wg.
@@ -120,7 +120,7 @@ func New(cfg Config) (*Server, error) {
 		ready: make(chan struct{}, maxProbes),
 		live:  make(chan struct{}, maxProbes),
 		pages: make(chan struct{}, maxPages),
-		conns: conns{limit: cmp.Or(cfg.Conns, maxConns), surplus: cfg.Surplus},
+		conns: connLimiter{limit: cmp.Or(cfg.Conns, maxConns), surplus: cfg.Surplus},
 	}
 	s.http = &http.Server{
 		Handler:           s.Handler(),
@@ -142,7 +142,7 @@ func (s *Server) Serve(lis net.Listener) error {
 	switch {
 	case s.cfg.TLS == nil:
 	case s.cfg.AllowPlain:
-		lis = newEitherListener(lis, s.cfg.TLS)
+		lis = newOptionalTLSListener(lis, s.cfg.TLS)
 	default:
 		lis = tls.NewListener(lis, s.negotiate(s.cfg.TLS))
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// merged is the result of a merge.
-type merged struct {
+// mergeResult is the result of a merge.
+type mergeResult struct {
 	Text  string
 	Clean bool
 }
@@ -36,7 +36,7 @@ func (w *world) mergeLikeGit() {
 		}
 		text, err := json.Marshal(cases)
 		w.check(err)
-		var got []merged
+		var got []mergeResult
 		w.call("merge", string(text)+".map(versions => m.merge(...versions))", &got)
 		var clean, stricter int
 		for i, versions := range cases {
@@ -83,7 +83,7 @@ func randomVersions(random *rand.Rand, ambiguous bool) (versions [3]string) {
 }
 
 // gitMerge merges a base and two edits of it, with files in dir.
-func (w *world) gitMerge(dir string, versions [3]string) merged {
+func (w *world) gitMerge(dir string, versions [3]string) mergeResult {
 	for i, name := range []string{"base", "mine", "theirs"} {
 		w.check(os.WriteFile(filepath.Join(dir, name), []byte(versions[i]), 0o600))
 	}
@@ -93,7 +93,7 @@ func (w *world) gitMerge(dir string, versions [3]string) merged {
 	if _, conflicts := errors.AsType[*exec.ExitError](err); !conflicts {
 		w.check(err)
 	}
-	return merged{string(text), err == nil}
+	return mergeResult{string(text), err == nil}
 }
 
 func (w *world) merges() {
@@ -126,7 +126,7 @@ func (w *world) merges() {
 		{"[\n1,\n2\n]\n", "[\n1\n]\n", "[\n1,\n2,\n3\n]\n", conflict},
 	} {
 		for _, sides := range [][2]string{{c.mine, c.theirs}, {c.theirs, c.mine}} {
-			var got merged
+			var got mergeResult
 			w.call("merge", fmt.Sprintf("m.merge(%s, %s, %s)", quote(c.base), quote(sides[0]), quote(sides[1])), &got)
 			marked := strings.Contains(got.Text, "<<<<<<< mine\n")
 			if got.Clean != (c.want != conflict) || got.Clean == marked || got.Clean && got.Text != c.want {

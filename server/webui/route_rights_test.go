@@ -19,12 +19,12 @@ import (
 
 // hookedSource lets a test wrap the reading of a view.
 type hookedSource struct {
-	inspect.Page
+	inspect.WebSource
 	around func(view string, st webview.Store, read func(webview.Store))
 }
 
 func (s *hookedSource) View(ctx context.Context, st webview.Store, view, path string, rev int64, now time.Time) (result any, err error) {
-	s.around(view, st, func(st webview.Store) { result, err = s.Page.View(ctx, st, view, path, rev, now) })
+	s.around(view, st, func(st webview.Store) { result, err = s.WebSource.View(ctx, st, view, path, rev, now) })
 	return result, err
 }
 

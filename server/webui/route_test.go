@@ -28,7 +28,7 @@ import (
 
 // slowSource counts the reads of a node, and makes each take some time.
 type slowSource struct {
-	inspect.Page
+	inspect.WebSource
 	delay         time.Duration
 	views, counts atomic.Int32
 }
@@ -36,13 +36,13 @@ type slowSource struct {
 func (s *slowSource) View(ctx context.Context, st webview.Store, view, path string, rev int64, now time.Time) (any, error) {
 	s.views.Add(1)
 	time.Sleep(s.delay)
-	return s.Page.View(ctx, st, view, path, rev, now)
+	return s.WebSource.View(ctx, st, view, path, rev, now)
 }
 
 func (s *slowSource) Count(ctx context.Context, st webview.Store, now time.Time) (map[string]int, error) {
 	s.counts.Add(1)
 	time.Sleep(s.delay)
-	return s.Page.Count(ctx, st, now)
+	return s.WebSource.Count(ctx, st, now)
 }
 
 // site is a simulated cluster, whose first node gets the requests.
@@ -109,7 +109,7 @@ var allViews = []string{"overview", "locks", "redis", "services", "jobs", "flags
 
 // A view has nothing that its caller may not read, although an admin has just got it.
 func TestRightsOfViews(t *testing.T) {
-	onSite(t, doozertest.Options{Keys: true}, inspect.Page{}, func(s site) {
+	onSite(t, doozertest.Options{Keys: true}, inspect.WebSource{}, func(s site) {
 		s.breakEverything("ours")
 		s.breakEverything("payroll")
 		s.allow("boss", "admin")
@@ -156,7 +156,7 @@ func TestRightsOfViews(t *testing.T) {
 
 // The deletion of a variable leaves no file, so the node finds it in the history.
 func TestViewOfADeletedVariable(t *testing.T) {
-	onSite(t, doozertest.Options{}, inspect.Page{}, func(s site) {
+	onSite(t, doozertest.Options{}, inspect.WebSource{}, func(s site) {
 		s.set("/app/A", "")
 		s.set("/app/B", "")
 		rev, err := s.db.Rev(s.t.Context())
@@ -175,7 +175,7 @@ func TestViewOfADeletedVariable(t *testing.T) {
 }
 
 func TestBadViews(t *testing.T) {
-	onSite(t, doozertest.Options{}, inspect.Page{}, func(s site) {
+	onSite(t, doozertest.Options{}, inspect.WebSource{}, func(s site) {
 		for query, want := range map[string]string{
 			"":                     "no view",
 			"name=none":            "no view",
@@ -196,7 +196,7 @@ func TestBadViews(t *testing.T) {
 
 // A node without a majority shows its last state, in which nobody has died.
 func TestViewWithoutMajority(t *testing.T) {
-	onSite(t, doozertest.Options{Nodes: 3}, inspect.Page{}, func(s site) {
+	onSite(t, doozertest.Options{Nodes: 3}, inspect.WebSource{}, func(s site) {
 		holder, err := session.Open(s.t.Context(), s.db)
 		if err != nil {
 			s.t.Fatal(err)
@@ -318,7 +318,7 @@ func TestProblemsMetric(t *testing.T) {
 
 // A list that is too long for the node fails alone, and never counts as healthy.
 func TestTooManyFiles(t *testing.T) {
-	onSite(t, doozertest.Options{}, inspect.Page{}, func(s site) {
+	onSite(t, doozertest.Options{}, inspect.WebSource{}, func(s site) {
 		for i := range 33 {
 			s.set(fmt.Sprint("/ring/", i), strings.Repeat(" ", 1<<20-1))
 		}
@@ -335,7 +335,7 @@ func TestTooManyFiles(t *testing.T) {
 
 // More buried jobs than the node reads are still a problem, and hide no other one.
 func TestTooManyJobs(t *testing.T) {
-	onSite(t, doozertest.Options{}, inspect.Page{}, func(s site) {
+	onSite(t, doozertest.Options{}, inspect.WebSource{}, func(s site) {
 		for i := range 31 { // they use up most of what the node reads
 			s.set(fmt.Sprint("/flag/", i), strings.Repeat(" ", 1<<20-1))
 		}

@@ -23,33 +23,33 @@ type codec struct{ encoding.CodecV2 }
 
 func NewCodec() codec { return codec{encoding.GetCodecV2(grpcproto.Name)} }
 
-// Encoded is an encoded protobuf message. grpc frees the buffers after writing or
+// EncodedMessage is an encoded protobuf message. grpc frees the buffers after writing or
 // dropping the message.
-type Encoded struct{ Parts mem.BufferSlice }
+type EncodedMessage struct{ Parts mem.BufferSlice }
 
-// RawDoRequest holds the bytes of a received message until Free is called.
-type RawDoRequest struct{ buf mem.Buffer }
+// RawMessage holds the bytes of a received message until Free is called.
+type RawMessage struct{ buf mem.Buffer }
 
-// Raw is the name of RawDoRequest for messages of other types.
-type Raw = RawDoRequest
+// Raw is the name of RawMessage for messages of other types.
+type Raw = RawMessage
 
 // Bytes returns the message. The result is invalid after Free.
-func (b *RawDoRequest) Bytes() []byte { return b.buf.ReadOnlyData() }
+func (m *RawMessage) Bytes() []byte { return m.buf.ReadOnlyData() }
 
-// Free releases the buffer. Then b can receive another message.
-func (b *RawDoRequest) Free() {
-	if b.buf != nil {
-		b.buf.Free()
-		b.buf = nil
+// Free releases the buffer. Then m can receive another message.
+func (m *RawMessage) Free() {
+	if m.buf != nil {
+		m.buf.Free()
+		m.buf = nil
 	}
 }
 
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	switch m := v.(type) {
-	case *Encoded:
+	case *EncodedMessage:
 		return m.Parts, nil
 	case proto.Message:
-		if nocopy.SuitsMessage(m) {
+		if nocopy.IsWorthwhileFor(m) {
 			return nocopy.Marshal(m)
 		}
 	}

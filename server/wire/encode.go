@@ -222,16 +222,16 @@ type Response struct {
 }
 
 // EncodedSize returns about as many bytes as AppendResponse appends for a.
-func (a *Response) EncodedSize() int {
+func (res *Response) EncodedSize() int {
 	switch {
-	case a.Err != nil:
-		return proto.Size(a.Err)
-	case a.Event != nil:
-		return fileSize(a.Event, true)
-	case a.Page != nil:
-		return a.Page.size()
-	case a.Msg != nil:
-		return proto.Size(a.Msg)
+	case res.Err != nil:
+		return proto.Size(res.Err)
+	case res.Event != nil:
+		return fileSize(res.Event, true)
+	case res.Page != nil:
+		return res.Page.size()
+	case res.Msg != nil:
+		return proto.Size(res.Msg)
 	}
 	return 0
 }

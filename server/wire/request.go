@@ -29,10 +29,10 @@ const (
 	VerbLog
 	VerbWatch
 	VerbDo
-	Verbs // number of verbs
+	VerbCount // number of verbs
 
 	firstOp = frame.FirstVerb
-	ops     = VerbAwait + 1
+	opCount = VerbAwait + 1
 )
 
 var verbNames = append(frame.Verbs[:], "log", "watch", "do")
@@ -105,7 +105,7 @@ func PeekRequest(b []byte, r *Request) (rest []byte, ok bool, err error) {
 		if n < 0 {
 			return nil, false, protowire.ParseError(n)
 		}
-		*r = Request{Verb: Verbs, Size: len(body)}
+		*r = Request{Verb: VerbCount, Size: len(body)}
 		return b[n:], true, r.decode(body)
 	}
 	return nil, false, nil
@@ -120,7 +120,7 @@ func (r *Request) decode(b []byte) error {
 			r.Tag = f.Varint
 		case f.Num == 2:
 			r.Timeout = uint32(f.Varint)
-		case f.Num >= firstOp && f.Num < firstOp+protowire.Number(ops):
+		case f.Num >= firstOp && f.Num < firstOp+protowire.Number(opCount):
 			r.Verb = Verb(f.Num - firstOp)
 			return r.decodeOp(f.Bytes)
 		}

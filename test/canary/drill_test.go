@@ -25,7 +25,7 @@ func TestDrill(t *testing.T) {
 	if out, err := exec.Command("go", "build", "-o", bin, "github.com/doozer-store/doozer/cmd/doozerd").CombinedOutput(); err != nil {
 		t.Fatalf("[build failed] %v\n%s", err, out)
 	}
-	report, err := drill.Conduct(t.Context(), drill.Options{
+	report, err := drill.Execute(t.Context(), drill.Options{
 		Binary: bin, Dir: filepath.Join(t.TempDir(), "drill"), Drills: []string{name}, MinRate: 1,
 	})
 	if err != nil {

@@ -82,7 +82,7 @@ func (l *links) step(verb string, args fields) (fields, error) {
 		"cut":         func(k *proxy.Link) error { return k.Cut(proxy.Both) },
 		"cut-replies": func(k *proxy.Link) error { return k.Cut(proxy.Back) },
 		"slow":        func(k *proxy.Link) error { k.Delay(proxy.Back, delay); return nil },
-		"refuse":      func(k *proxy.Link) error { defer k.Reset(); return k.Gone() },
+		"refuse":      func(k *proxy.Link) error { defer k.Reset(); return k.SetTargetDown() },
 		"reset":       func(k *proxy.Link) error { k.Reset(); return nil },
 		"forget":      func(k *proxy.Link) error { k.Forget(args["resets"] == "true"); return nil },
 		"heal":        heal,
@@ -104,7 +104,7 @@ func (l *links) step(verb string, args fields) (fields, error) {
 func heal(k *proxy.Link) (err error) {
 	k.Heal()
 	testbed.Poll(patience, func() (bool, string) {
-		err = k.There()
+		err = k.SetTargetUp()
 		return !errors.Is(err, syscall.EADDRINUSE), ""
 	})
 	return err

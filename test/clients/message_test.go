@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-// place separates the paths and names of a run from those of other runs.
-type place string
+// runNamespace separates the paths and names of a run from those of other runs.
+type runNamespace string
 
 // path returns the real path for a path or glob of a scenario. It leaves a relative
 // path as invalid as it is.
-func (p place) path(path string) string {
+func (p runNamespace) path(path string) string {
 	if !strings.HasPrefix(path, "/") {
 		return path
 	}
@@ -23,10 +23,10 @@ func (p place) path(path string) string {
 }
 
 // name returns the real name for the name of a lock or service.
-func (p place) name(name string) string { return string(p) + "-" + name }
+func (p runNamespace) name(name string) string { return string(p) + "-" + name }
 
 // request converts the arguments of a step to a request for a driver.
-func (p place) request(args fields) map[string]any {
+func (p runNamespace) request(args fields) map[string]any {
 	req := map[string]any{}
 	for name, text := range args {
 		switch name {
@@ -63,7 +63,7 @@ func (p place) request(args fields) map[string]any {
 }
 
 // byPath converts "PATH=VALUE,PATH=VALUE" to a map.
-func (p place) byPath(text string, convert func(string) any) map[string]any {
+func (p runNamespace) byPath(text string, convert func(string) any) map[string]any {
 	m := map[string]any{}
 	for pair := range strings.SplitSeq(text, ",") {
 		path, value, _ := strings.Cut(pair, "=")
@@ -86,7 +86,7 @@ func scalar(text string) any {
 }
 
 // result converts the response of a driver to the form in which scenarios write it.
-func (p place) result(line []byte) (fields, error) {
+func (p runNamespace) result(line []byte) (fields, error) {
 	var typed struct {
 		Value []byte
 		Files map[string][]byte

@@ -34,7 +34,7 @@ type run struct {
 	site    *site
 	shared  bool // other runs use the site too
 	driver  driver
-	place   place
+	place   runNamespace
 	actors  map[string]*actor
 	vars    fields
 	tokens  map[string]int // the last token of each mutex
@@ -46,7 +46,7 @@ type run struct {
 func newRun(t *testing.T, sc *scenario, d driver, shared *site) *run {
 	r := &run{
 		t: t, site: shared, shared: sc.cluster == nil, driver: d,
-		place:  place(fmt.Sprintf("run%d", runs.Add(1))),
+		place:  runNamespace(fmt.Sprintf("run%d", runs.Add(1))),
 		actors: map[string]*actor{}, vars: fields{}, tokens: map[string]int{},
 	}
 	if !r.shared {

@@ -93,12 +93,12 @@ func drillOnce(t *testing.T, bin, name string, nodes int, seed uint64) {
 // conduct runs a drill and fails the test for every failed check. If the drill was
 // invalid, it returns the reason.
 func conduct(t *testing.T, bin, name string, nodes int, seed uint64) (invalid string) {
-	rep, err := drill.Conduct(context.Background(), drill.Options{
+	rep, err := drill.Execute(context.Background(), drill.Options{
 		Binary: bin, Dir: scratch(t, name), Nodes: nodes, Seed: seed, Drills: []string{name},
 		MinRate: 6, // low enough for a busy machine
 		Log:     func(line string) { t.Log(line) },
 	})
-	if err != nil && !errors.Is(err, drill.ErrNothing) {
+	if err != nil && !errors.Is(err, drill.ErrNoDrills) {
 		t.Fatal(err)
 	}
 	for _, s := range rep.Skipped {
@@ -159,7 +159,7 @@ func TestDrillsAreRefused(t *testing.T) {
 		"no such program":     {Binary: full + "/doozerd"},
 		"directory not empty": {Binary: bin, Dir: full},
 	} {
-		if rep, err := drill.Conduct(context.Background(), o); err == nil {
+		if rep, err := drill.Execute(context.Background(), o); err == nil {
 			t.Errorf("%s: %+v", name, rep)
 		}
 	}

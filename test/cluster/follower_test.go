@@ -92,17 +92,17 @@ func TestWatchAcrossSnapshot(t *testing.T) {
 	c.WaitEqual(testbed.StartLimit)
 }
 
-// raw is a codec for messages that are already encoded.
-type raw struct{}
+// rawCodec is a codec for messages that are already encoded.
+type rawCodec struct{}
 
-func (raw) Marshal(v any) ([]byte, error) { return *v.(*[]byte), nil }
-func (raw) Unmarshal(data []byte, v any) error {
+func (rawCodec) Marshal(v any) ([]byte, error) { return *v.(*[]byte), nil }
+func (rawCodec) Unmarshal(data []byte, v any) error {
 	*v.(*[]byte) = append([]byte(nil), data...)
 	return nil
 }
-func (raw) Name() string { return "proto" }
+func (rawCodec) Name() string { return "proto" }
 
-var _ encoding.Codec = raw{}
+var _ encoding.Codec = rawCodec{}
 
 // stall opens a watch without the client library, reads its first message, and then
 // stops reading.
@@ -115,7 +115,7 @@ func stall(t *testing.T, n *testbed.Node, glob string) {
 	t.Cleanup(func() { conn.Close() })
 	ctx, cancel := context.WithCancel(context.Background())
 	t.Cleanup(cancel)
-	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, "/doozer.v1.Doozer/Watch", grpc.ForceCodec(raw{}))
+	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, "/doozer.v1.Doozer/Watch", grpc.ForceCodec(rawCodec{}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -331,7 +331,7 @@ func (c heavyClient) sendAtOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	codec := grpc.ForceCodecV2(sharedBytes{encoding.GetCodecV2("proto")})
+	codec := grpc.ForceCodecV2(noCopyCodec{encoding.GetCodecV2("proto")})
 	var wg sync.WaitGroup
 	for range 128 {
 		wg.Go(func() { // the node rejects the value, if it receives all of it
@@ -344,10 +344,10 @@ func (c heavyClient) sendAtOnce(t *testing.T) {
 	}
 }
 
-// sharedBytes is a codec for requests that are encoded already. It doesn't copy them.
-type sharedBytes struct{ encoding.CodecV2 }
+// noCopyCodec is a codec for requests that are encoded already. It doesn't copy them.
+type noCopyCodec struct{ encoding.CodecV2 }
 
-func (sharedBytes) Marshal(v any) (mem.BufferSlice, error) {
+func (noCopyCodec) Marshal(v any) (mem.BufferSlice, error) {
 	return mem.BufferSlice{mem.SliceBuffer(v.([]byte))}, nil
 }
 

@@ -148,13 +148,13 @@ func verify(c *testbed.Cluster, cl *client.Client, dir string, ops []check.Op) [
 	t := c.TB()
 	t.Helper()
 	log := logOf(c, cl)
-	l, err := check.NewLedger(log)
+	l, err := check.NewChangeLog(log)
 	if err != nil {
 		t.Fatalf("the log has gaps: %v", err)
 	}
 	for what, err := range map[string]error{
-		"exactly once": check.Applied(ops, l, dir),
-		"serializable": check.Serial(ops, l),
+		"exactly once": check.ExactlyOnce(ops, l, dir),
+		"serializable": check.Serializable(ops, l),
 		"files":        l.SameFiles("the tree", dir+"/**", l.Rev(), filesOf(c, cl, dir+"/**")),
 	} {
 		if err != nil {

@@ -17,17 +17,17 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// storm runs writers that set and delete the files /s/<0..99>/<0..9>, alone and in
+// randomWriters runs writers that set and delete the files /s/<0..99>/<0..9>, alone and in
 // transactions, until a number of calls have succeeded.
-type storm struct {
+type randomWriters struct {
 	writers   sync.WaitGroup
 	remaining atomic.Int64
 	done      atomic.Int64
 	failed    atomic.Pointer[error]
 }
 
-func startStorm(r *rand.Rand, cs []*client.Client, writers int, changes int64) *storm {
-	s := &storm{}
+func startStorm(r *rand.Rand, cs []*client.Client, writers int, changes int64) *randomWriters {
+	s := &randomWriters{}
 	s.remaining.Store(changes)
 	for i := range writers {
 		seed := r.Int63()
@@ -36,7 +36,7 @@ func startStorm(r *rand.Rand, cs []*client.Client, writers int, changes int64) *
 	return s
 }
 
-func (s *storm) write(id int, cl *client.Client, r *rand.Rand) {
+func (s *randomWriters) write(id int, cl *client.Client, r *rand.Rand) {
 	path := func() string { return fmt.Sprintf("/s/%d/%d", r.Intn(100), r.Intn(10)) }
 	for n := 0; s.remaining.Add(-1) >= 0; n++ {
 		ctx, cancel := context.WithTimeout(context.Background(), testbed.RecoverLimit)
@@ -65,7 +65,7 @@ func (s *storm) write(id int, cl *client.Client, r *rand.Rand) {
 }
 
 // await waits until the given number of calls have succeeded.
-func (s *storm) await(t *testing.T, n int64) {
+func (s *randomWriters) await(t *testing.T, n int64) {
 	t.Helper()
 	testbed.Eventually(t, 10*time.Minute, fmt.Sprintf("%d writes", n), func() (bool, string) {
 		if err := s.failed.Load(); err != nil {

@@ -7,27 +7,27 @@ import (
 	"time"
 )
 
-// moment is the result of one write, by a probe or by a client.
-type moment struct {
+// writeResult is the result of one write, by a probe or by a client.
+type writeResult struct {
 	sent, done time.Time
 	ok         bool
 }
 
-// acceptance records when each server accepted writes, based on probes every few
+// acceptanceLog records when each server accepted writes, based on probes every few
 // milliseconds. A probe is a DEL of a missing key. Redis treats it like any write,
 // but it changes nothing, not even an offset. An acceptance is safe for concurrent
 // use.
-type acceptance struct {
+type acceptanceLog struct {
 	mu  sync.Mutex
-	all map[string][]moment // by server; guarded by mu
+	all map[string][]writeResult // by server; guarded by mu
 }
 
 // probe probes a server until ctx is done.
-func (a *acceptance) probe(ctx context.Context, s *server, p *pace) {
+func (a *acceptanceLog) probe(ctx context.Context, s *server, p *pacer) {
 	for ; ctx.Err() == nil; p.wait(ctx, probeEvery) {
 		c, err := dial(ctx, s.Addr)
 		for ; err == nil || isReply(err); p.wait(ctx, probeEvery) {
-			m := moment{sent: time.Now()}
+			m := writeResult{sent: time.Now()}
 			_, err = c.Do("DEL", "no such key")
 			m.done = time.Now()
 			m.ok = err == nil
@@ -39,20 +39,20 @@ func (a *acceptance) probe(ctx context.Context, s *server, p *pace) {
 	}
 }
 
-func (a *acceptance) add(server string, m moment) {
+func (a *acceptanceLog) add(server string, m writeResult) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.all == nil {
-		a.all = map[string][]moment{}
+		a.all = map[string][]writeResult{}
 	}
 	a.all[server] = append(a.all[server], m)
 }
 
 // addWrites adds the acknowledged writes of clients.
-func (a *acceptance) addWrites(writes []write) {
+func (a *acceptanceLog) addWrites(writes []write) {
 	for _, w := range writes {
 		if w.server != "" {
-			a.add(w.server, moment{sent: w.sent, done: w.done, ok: true})
+			a.add(w.server, writeResult{sent: w.sent, done: w.done, ok: true})
 		}
 	}
 }
@@ -60,7 +60,7 @@ func (a *acceptance) addWrites(writes []write) {
 // first returns the first server that accepted a write after t, and the time of
 // that write. but names a server to ignore. It returns zero values if no other
 // server did.
-func (a *acceptance) first(t time.Time, but string) (server string, at time.Time) {
+func (a *acceptanceLog) first(t time.Time, but string) (server string, at time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for name, ms := range a.all {
@@ -77,7 +77,7 @@ func (a *acceptance) first(t time.Time, but string) (server string, at time.Time
 }
 
 // last returns when a server last accepted a write. An empty name means any server.
-func (a *acceptance) last(server string) (by string, at time.Time) {
+func (a *acceptanceLog) last(server string) (by string, at time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for name, ms := range a.all {
@@ -105,14 +105,14 @@ type span struct {
 	from, to time.Time
 }
 
-func (a *acceptance) spans() []span {
+func (a *acceptanceLog) spans() []span {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var all []span
 	for name, ms := range a.all {
 		ms = slices.Clone(ms)
-		slices.SortFunc(ms, func(a, b moment) int { return a.done.Compare(b.done) })
-		var run []moment
+		slices.SortFunc(ms, func(a, b writeResult) int { return a.done.Compare(b.done) })
+		var run []writeResult
 		end := func() {
 			if len(run) > 0 {
 				s := span{name, run[0].done, run[0].sent}
@@ -142,7 +142,7 @@ func (a *acceptance) spans() []span {
 
 // two returns how long, after t, at least two servers accepted writes at the same
 // time.
-func (a *acceptance) two(t time.Time) time.Duration {
+func (a *acceptanceLog) two(t time.Time) time.Duration {
 	type edge struct {
 		at time.Time
 		by int
@@ -170,7 +170,7 @@ func (a *acceptance) two(t time.Time) time.Duration {
 
 // gap returns the longest period after t in which no server accepted a write. See
 // longestGap.
-func (a *acceptance) gap(t, slow time.Time) time.Duration {
+func (a *acceptanceLog) gap(t, slow time.Time) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var done []time.Time

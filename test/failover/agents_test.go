@@ -86,7 +86,7 @@ func startDoozer(t *testing.T, n *network, f fault, dial bool) *group {
 			args = []string{mortalAgent, uri, s.fuse, h.name, h.redis.Addr, h.front, h.dir, port}
 		}
 		h.start = func() (*testbed.Process, error) { return testbed.StartProcess(h.log, h.agent, args...) }
-		h.startGuard()
+		h.startSidecar()
 	}
 	g.awaitRecovery()
 	return g
@@ -149,8 +149,8 @@ func (s *agents) settled() (bool, string) {
 	return true, ""
 }
 
-// compareLost compares the writes that the agents saved with those that were lost.
-func (s *agents) compareLost(t *trial, lost []write) string {
+// compareMissing compares the writes that the agents saved with those that were lost.
+func (s *agents) compareMissing(t *trial, lost []write) string {
 	saved := map[int64]bool{}
 	for _, h := range s.hosts {
 		files, _ := filepath.Glob(filepath.Join(h.dir, "lost-*"))

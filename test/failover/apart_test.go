@@ -13,7 +13,7 @@ func apartFaults() []fault {
 	return []fault{
 		{
 			name: "apart-kill-agent", what: "kill -9 of the master's agent, unseen by the others", doozer: true, equip: setApart,
-			harm: func(t *trial) { t.old.killGuard() },
+			harm: func(t *trial) { t.old.killSidecar() },
 		},
 		{
 			name: "apart-stop-redis", what: "SIGSTOP of a master that can't be killed, SIGCONT after the failover", doozer: true, equip: setApart,

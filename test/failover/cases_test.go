@@ -87,21 +87,21 @@ func faults() []fault {
 		},
 		{
 			name: "stop-agent", what: "SIGSTOP of the master's agent, SIGCONT after the failover", doozer: true,
-			harm: func(t *trial) { t.old.signalGuard(syscall.SIGSTOP) },
-			heal: func(t *trial) { t.old.signalGuard(syscall.SIGCONT) },
+			harm: func(t *trial) { t.old.signalSidecar(syscall.SIGSTOP) },
+			heal: func(t *trial) { t.old.signalSidecar(syscall.SIGCONT) },
 		},
 		{
 			name: "kill-agent", what: "kill -9 of the master's agent", doozer: true,
-			harm: func(t *trial) { t.old.killGuard() },
+			harm: func(t *trial) { t.old.killSidecar() },
 		},
 		{
 			name: "stop-both", what: "SIGSTOP of the master's Redis and its guard, SIGCONT after the failover", alone: true,
-			harm: func(t *trial) { t.old.signalGuard(syscall.SIGSTOP); t.old.redis.Signal(syscall.SIGSTOP) },
-			heal: func(t *trial) { t.old.redis.Signal(syscall.SIGCONT); t.old.signalGuard(syscall.SIGCONT) },
+			harm: func(t *trial) { t.old.signalSidecar(syscall.SIGSTOP); t.old.redis.Signal(syscall.SIGSTOP) },
+			heal: func(t *trial) { t.old.redis.Signal(syscall.SIGCONT); t.old.signalSidecar(syscall.SIGCONT) },
 		},
 		{
 			name: "kill-both", what: "kill -9 of the master's Redis and its guard",
-			harm: func(t *trial) { t.old.killGuard(); t.old.redis.Signal(syscall.SIGKILL) },
+			harm: func(t *trial) { t.old.killSidecar(); t.old.redis.Signal(syscall.SIGKILL) },
 		},
 		{
 			name: "cut-master", what: "the master's host disconnected from all others until after the failover", alone: true,
@@ -121,7 +121,7 @@ func faults() []fault {
 		},
 		{
 			name: "no-majority", what: "doozer without a majority, until no server accepts writes, failsafe=false", doozer: true, noMaster: true,
-			harm: func(t *trial) { t.store.loseMajority() },
+			harm: func(t *trial) { t.store.stopMajority() },
 			heal: func(t *trial) { t.store.regainMajority() },
 		},
 		{
@@ -151,15 +151,15 @@ func faultNamed(name string) fault {
 // doubleFaults cut off the master's host while its agent fails, so that no agent can make
 // the master reject writes.
 func doubleFaults() []fault {
-	hang := func(t *trial) { t.old.signalGuard(syscall.SIGSTOP) }
+	hang := func(t *trial) { t.old.signalSidecar(syscall.SIGSTOP) }
 	resume := func(t *trial) {
 		t.net.heal()
-		t.old.signalGuard(syscall.SIGCONT)
+		t.old.signalSidecar(syscall.SIGCONT)
 	}
 	all := []fault{
 		{
 			name: "cut-kill-agent", what: "kill -9 of its agent",
-			harm: func(t *trial) { t.old.killGuard() },
+			harm: func(t *trial) { t.old.killSidecar() },
 			heal: func(t *trial) { t.net.heal() },
 		},
 		{name: "cut-stop-agent", what: "SIGSTOP of its agent", harm: hang, heal: resume},
@@ -206,8 +206,8 @@ func waitFaults() []fault {
 		{name: "wait-kill-redis", what: "kill -9 of the master's Redis", harm: func(t *trial) { t.old.redis.Signal(syscall.SIGKILL) }},
 		{
 			name: "wait-stop-both", what: "SIGSTOP of the master's Redis and its guard",
-			harm: func(t *trial) { t.old.signalGuard(syscall.SIGSTOP); t.old.redis.Signal(syscall.SIGSTOP) },
-			heal: func(t *trial) { t.old.redis.Signal(syscall.SIGCONT); t.old.signalGuard(syscall.SIGCONT) },
+			harm: func(t *trial) { t.old.signalSidecar(syscall.SIGSTOP); t.old.redis.Signal(syscall.SIGSTOP) },
+			heal: func(t *trial) { t.old.redis.Signal(syscall.SIGCONT); t.old.signalSidecar(syscall.SIGCONT) },
 		},
 		{
 			name: "wait-cut-master", what: "the master's host disconnected from all others",

@@ -35,32 +35,32 @@ type host struct {
 	// dir is the directory of its agent.
 	dir string
 
-	t     *testing.T
-	log   string
-	guard atomic.Pointer[testbed.Process] // its Sentinel or its agent; set by the test's goroutine
-	start func() (*testbed.Process, error)
+	t       *testing.T
+	log     string
+	sidecar atomic.Pointer[testbed.Process] // its Sentinel or its agent; set by the test's goroutine
+	start   func() (*testbed.Process, error)
 }
 
-func (h *host) killGuard() { h.guard.Load().Kill() }
+func (h *host) killSidecar() { h.sidecar.Load().Kill() }
 
-func (h *host) signalGuard(s syscall.Signal) {
+func (h *host) signalSidecar(s syscall.Signal) {
 	h.t.Helper()
-	if err := h.guard.Load().Signal(s); err != nil {
+	if err := h.sidecar.Load().Signal(s); err != nil {
 		h.t.Fatal(err)
 	}
 }
 
-// startGuard starts the guard if it is not running.
-func (h *host) startGuard() {
+// startSidecar starts the guard if it is not running.
+func (h *host) startSidecar() {
 	h.t.Helper()
-	if h.guard.Load().Pid() > 0 {
+	if h.sidecar.Load().Pid() > 0 {
 		return
 	}
 	p, err := h.start()
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	h.guard.Store(p)
+	h.sidecar.Store(p)
 }
 
 // system chooses one of the Redis servers as the master and directs clients to
@@ -110,9 +110,9 @@ func newHosts(t *testing.T, n *network, count int, cert *redistest.Certificate, 
 		h.redis.Do("CONFIG", "SET", "replica-announce-ip", ip, "replica-announce-port", port)
 		h.redis.Append("replica-announce-ip " + ip + "\nreplica-announce-port " + port)
 		n.own(name, h.redis.Pid)
-		n.own(name, func() int { return h.guard.Load().Pid() })
+		n.own(name, func() int { return h.sidecar.Load().Pid() })
 		t.Cleanup(func() {
-			if p := h.guard.Load(); p != nil {
+			if p := h.sidecar.Load(); p != nil {
 				p.Kill()
 			}
 			if t.Failed() {
@@ -200,7 +200,7 @@ func (g *group) startAll() {
 		if !h.redis.Running() {
 			h.redis.Run()
 		}
-		h.startGuard()
+		h.startSidecar()
 	}
 }
 

@@ -25,11 +25,11 @@ var jobSteps = []struct {
 	{name: "upgrade of the agents", do: upgradeAgents},
 	{name: "switch", do: func(g *group, _ *host) { (&trial{group: g}).mustSwitch() }},
 	{name: "pause of the host", stays: true, do: func(_ *group, m *host) {
-		m.signalGuard(syscall.SIGSTOP)
+		m.signalSidecar(syscall.SIGSTOP)
 		m.redis.Signal(syscall.SIGSTOP)
 		time.Sleep(hostPause)
 		m.redis.Signal(syscall.SIGCONT)
-		m.signalGuard(syscall.SIGCONT)
+		m.signalSidecar(syscall.SIGCONT)
 	}},
 	{name: "pause of the network", stays: true, do: func(g *group, m *host) {
 		g.isolate(m)
@@ -43,9 +43,9 @@ var jobSteps = []struct {
 func upgradeAgents(g *group, master *host) {
 	upgrade := func(h *host) {
 		h.agent = programs.Doozer(g.t)
-		h.signalGuard(syscall.SIGTERM)
+		h.signalSidecar(syscall.SIGTERM)
 		testbed.Eventually(g.t, outcomeLimit, "the agent has exited", func() (bool, string) {
-			return !h.guard.Load().Running(), h.name
+			return !h.sidecar.Load().Running(), h.name
 		})
 		g.awaitRecovery()
 	}

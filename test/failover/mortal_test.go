@@ -15,15 +15,15 @@ import (
 	"github.com/doozer-store/doozer/redis/sentinel"
 )
 
-// mortal is a store that kills the process after it has written the state in the
+// crashingStore is a store that kills the process after it has written the state in the
 // file fuse to the register.
-type mortal struct {
+type crashingStore struct {
 	session.Store
 	fuse string
 }
 
-func (m mortal) Txn(ctx context.Context, t client.Txn) (int64, error) {
-	rev, err := m.Store.Txn(ctx, t)
+func (cs crashingStore) Txn(ctx context.Context, t client.Txn) (int64, error) {
+	rev, err := cs.Store.Txn(ctx, t)
 	if err != nil {
 		return rev, err
 	}
@@ -32,8 +32,8 @@ func (m mortal) Txn(ctx context.Context, t client.Txn) (int64, error) {
 			continue
 		}
 		r, err := failover.ParseRegister(op.Value, rev)
-		state, burns := os.ReadFile(m.fuse)
-		if err == nil && burns == nil && string(state) == string(r.State) && os.Remove(m.fuse) == nil {
+		state, burns := os.ReadFile(cs.fuse)
+		if err == nil && burns == nil && string(state) == string(r.State) && os.Remove(cs.fuse) == nil {
 			for {
 				_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
 			}
@@ -55,7 +55,7 @@ func runMortal(ctx context.Context, args []string) error {
 	}
 	defer db.Close()
 	a, err := agent.Open(ctx, agent.Config{
-		Store: mortal{db, fuse}, Group: groupName, Name: args[2], Redis: args[3], Announce: args[4], Dir: args[5],
+		Store: crashingStore{db, fuse}, Group: groupName, Name: args[2], Redis: args[3], Announce: args[4], Dir: args[5],
 		Sentinel: args[6], Logger: log,
 	})
 	if err != nil {

@@ -70,7 +70,7 @@ func (n *network) front(host, target string) string {
 
 // add adds a link to a server of host.
 func (n *network) add(host string, l *proxy.Link) {
-	l.Only(func(client *net.TCPConn) bool { return n.isCut(client, host) })
+	l.LimitCutsTo(func(client *net.TCPConn) bool { return n.isCut(client, host) })
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.links[host] = append(n.links[host], l)

@@ -19,7 +19,7 @@ func outageFaults() []fault {
 			name: "failsafe", what: "doozer with keys, or Sentinel, without a majority for longer than the TTL of sessions",
 			alone: true, mayStay: true, keys: true,
 			before: func(t *trial) { t.awaitNoWarnings() },
-			harm:   func(t *trial) { t.loseMajority() },
+			harm:   func(t *trial) { t.stopMajority() },
 			heal: func(t *trial) {
 				t.awaitWrites(t.slow.Add(outage), some)
 				if t.store != nil {
@@ -40,27 +40,27 @@ func outageFaults() []fault {
 			name: "all-guards", what: "kill -9 of all agents or Sentinels, started after " + outage.String(), alone: true, mayStay: true,
 			harm: func(t *trial) {
 				for _, h := range t.hosts {
-					h.killGuard()
+					h.killSidecar()
 				}
 				time.Sleep(outage)
 				for _, h := range t.hosts {
-					h.startGuard()
+					h.startSidecar()
 				}
 			},
 		},
 	}
 }
 
-// loseMajority stops a majority of the doozer nodes, or kills a majority of the
+// stopMajority stops a majority of the doozer nodes, or kills a majority of the
 // Sentinels. A Sentinel that was stopped would do nothing for 30 s afterwards.
-func (t *trial) loseMajority() {
+func (t *trial) stopMajority() {
 	t.t.Helper()
 	if t.store != nil {
-		t.store.loseMajority()
+		t.store.stopMajority()
 		return
 	}
 	for _, h := range t.others {
-		h.killGuard()
+		h.killSidecar()
 	}
 }
 

@@ -55,7 +55,7 @@ func TestPowerCuts(t *testing.T) {
 // only killed.
 func (g *group) cutPower(all disks) {
 	for _, h := range g.hosts {
-		h.signalGuard(syscall.SIGSTOP)
+		h.signalSidecar(syscall.SIGSTOP)
 		h.redis.Signal(syscall.SIGSTOP)
 	}
 	for _, d := range all {
@@ -63,7 +63,7 @@ func (g *group) cutPower(all disks) {
 	}
 	g.store.kill()
 	for _, h := range g.hosts {
-		h.killGuard()
+		h.killSidecar()
 		h.redis.Kill()
 		all[h.name].remount()
 	}

@@ -55,7 +55,7 @@ func startSentinel(t *testing.T, n *network, down time.Duration, conf ...string)
 		h.start = func() (*testbed.Process, error) {
 			return testbed.StartProcess(h.log, "redis-server", file, "--sentinel")
 		}
-		h.startGuard()
+		h.startSidecar()
 	}
 	g.awaitRecovery()
 	return g
@@ -95,7 +95,7 @@ func (s *sentinels) ask(i int, args ...string) []string {
 func (s *sentinels) master() string {
 	all := ""
 	for i, h := range s.hosts {
-		if h.guard.Load().Pid() == 0 {
+		if h.sidecar.Load().Pid() == 0 {
 			continue
 		}
 		a := s.ask(i, "get-master-addr-by-name", sentinelGroup)

@@ -154,7 +154,7 @@ func startGoRedis(t *testing.T, g *group, ports []string) func(string) {
 		writing.Wait()
 	})
 	writing.Go(func() {
-		for ctx := t.Context(); ctx.Err() == nil; new(pace).wait(ctx, slowEvery) {
+		for ctx := t.Context(); ctx.Err() == nil; new(pacer).wait(ctx, slowEvery) {
 			c.Set(context.Background(), "goredis", "x", 0)
 		}
 	})

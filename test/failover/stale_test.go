@@ -65,8 +65,8 @@ func staleFaults() []fault {
 			harm: func(t *trial) {
 				t.breakReplication()
 				t.awaitOldWrites()
-				t.old.signalGuard(syscall.SIGTERM)
-				t.until("the agent has exited", func() bool { return t.old.guard.Load().Pid() <= 0 })
+				t.old.signalSidecar(syscall.SIGTERM)
+				t.until("the agent has exited", func() bool { return t.old.sidecar.Load().Pid() <= 0 })
 				t.old.redis.Signal(syscall.SIGTERM)
 				<-t.old.redis.Ended()
 				t.awaitVerdict()
@@ -80,7 +80,7 @@ func staleFaults() []fault {
 				t.store.kill()
 				t.breakReplication()
 				t.awaitOldWrites()
-				t.old.killGuard()
+				t.old.killSidecar()
 				t.old.redis.Kill()
 				t.store.start()
 				t.awaitVerdict()
@@ -102,11 +102,11 @@ func staleFaults() []fault {
 		{
 			name: "restore-old-master", before: takeBackup,
 			harm: func(t *trial) {
-				t.old.killGuard()
+				t.old.killSidecar()
 				t.until("another server is the master", func() bool { return t.master() != "" && t.master() != t.old.name })
 				t.awaitOldWrites()
 				m := t.host(t.master())
-				t.store.restore(backup, t.old.startGuard)
+				t.store.restore(backup, t.old.startSidecar)
 				t.decide(m)
 			},
 		},
@@ -117,13 +117,13 @@ func staleFaults() []fault {
 				t.awaitOldWrites()
 				m := t.host(t.master())
 				t.store.restore(backup, func() {
-					m.killGuard()
+					m.killSidecar()
 					m.redis.Do("CONFIG", "SET", "min-replicas-to-write", "0")
 				})
 				if !t.awaitVerdict() {
 					t.t.Errorf("%s is a second master", t.master())
 				}
-				m.startGuard()
+				m.startSidecar()
 			},
 		},
 		{
@@ -131,7 +131,7 @@ func staleFaults() []fault {
 			name: "by-hand",
 			harm: func(t *trial) {
 				t.store.kill()
-				t.old.killGuard()
+				t.old.killSidecar()
 				t.old.redis.Kill()
 				m, other := t.others[0], t.others[1]
 				if other.redis.Offset() > m.redis.Offset() {
@@ -236,9 +236,9 @@ func (t *trial) decide(h *host) {
 	}
 }
 
-// oldLost returns how many lost writes were more than limit older than the last write
+// countOldMissing returns how many lost writes were more than limit older than the last write
 // of their master. writes are all writes, in the order in which they completed.
-func oldLost(writes, lost []write, limit time.Duration) (n int) {
+func countOldMissing(writes, lost []write, limit time.Duration) (n int) {
 	var next write // the last write before another server took over
 	end := map[int64]time.Time{}
 	for _, w := range slices.Backward(writes) {

@@ -63,8 +63,8 @@ func TestStalls(t *testing.T) {
 }
 
 // rejected reports whether a server has rejected any probe.
-func (a *acceptance) rejected(server string) bool {
+func (a *acceptanceLog) rejected(server string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return slices.ContainsFunc(a.all[server], func(m moment) bool { return !m.ok })
+	return slices.ContainsFunc(a.all[server], func(m writeResult) bool { return !m.ok })
 }

@@ -24,7 +24,7 @@ func startStore(t *testing.T, n *network, keys bool) *store {
 	s.Cluster = testbed.Start(t, testbed.Options{Binary: programs.Doozerd(t), ClientProxy: true, Keys: keys})
 	for _, node := range s.Nodes() {
 		host := "store-" + node.Name
-		n.add(host, node.Front())
+		n.add(host, node.ClientLink())
 		s.hosts = append(s.hosts, host)
 	}
 	return s
@@ -63,14 +63,14 @@ func (s *store) start() {
 	s.awaitReady()
 }
 
-// loseMajority stops two of three nodes with SIGSTOP.
-func (s *store) loseMajority() {
+// stopMajority stops two of three nodes with SIGSTOP.
+func (s *store) stopMajority() {
 	for _, node := range s.Nodes()[:2] {
 		node.Pause()
 	}
 }
 
-// regainMajority ends loseMajority.
+// regainMajority ends stopMajority.
 func (s *store) regainMajority() {
 	s.t.Helper()
 	for _, node := range s.Nodes()[:2] {

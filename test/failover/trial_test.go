@@ -21,8 +21,8 @@ type trial struct {
 
 	key     string
 	journal *journal
-	accept  *acceptance
-	pace    *pace
+	accept  *acceptanceLog
+	pace    *pacer
 	slow    time.Time // when the pace became slow
 	// oldProcess is the process id of the old master's Redis.
 	oldProcess int
@@ -52,7 +52,7 @@ type outcome struct {
 	acked, lost, stuckAcked, stuckLost, confirmed, confirmedLost int
 	// lostFor and stuckLostFor are the times in which the two clients made their lost writes.
 	lostFor, stuckLostFor time.Duration
-	// oldLost counts the lost writes that were older than max_lag_s. decided reports
+	// countOldMissing counts the lost writes that were older than max_lag_s. decided reports
 	// that an operator has accepted that.
 	oldLost int
 	decided bool
@@ -96,9 +96,9 @@ const (
 	some   = 20
 )
 
-// pace controls how often a trial's clients and probes send requests. It is safe
+// pacer controls how often a trial's clients and probes send requests. It is safe
 // for concurrent use.
-type pace struct{ slow atomic.Bool }
+type pacer struct{ slow atomic.Bool }
 
 const (
 	// writeEvery and retryEvery are a client's pauses after an acknowledged write
@@ -113,7 +113,7 @@ const (
 )
 
 // wait waits for d, or for slowEvery if the pace is slow.
-func (p *pace) wait(ctx context.Context, d time.Duration) {
+func (p *pacer) wait(ctx context.Context, d time.Duration) {
 	if p.slow.Load() {
 		d = slowEvery
 	}
@@ -131,7 +131,7 @@ const outcomeLimit = 90 * time.Second
 // returns.
 func (g *group) run(f fault, n int) outcome {
 	g.t.Helper()
-	t := &trial{group: g, fault: f, key: fmt.Sprintf("log:%s:%d", f.name, n), journal: &journal{}, accept: &acceptance{}, pace: &pace{}}
+	t := &trial{group: g, fault: f, key: fmt.Sprintf("log:%s:%d", f.name, n), journal: &journal{}, accept: &acceptanceLog{}, pace: &pacer{}}
 	t.old = g.host(g.master())
 	t.oldProcess = t.old.redis.Pid()
 	for _, h := range g.hosts {
@@ -346,9 +346,9 @@ func (t *trial) judge(harmed time.Time) outcome {
 	o.client = longestGap(harmed, t.slow, followed)
 	o.two = t.accept.two(harmed)
 	if a, ok := t.system.(*agents); ok {
-		o.lostFile = a.compareLost(t, lost)
+		o.lostFile = a.compareMissing(t, lost)
 		o.decided = t.decided
-		o.oldLost = oldLost(writes, lost, time.Duration(a.follow.View().Conf.MaxLagS)*time.Second)
+		o.oldLost = countOldMissing(writes, lost, time.Duration(a.follow.View().Conf.MaxLagS)*time.Second)
 	}
 	return o
 }

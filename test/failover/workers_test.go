@@ -116,7 +116,7 @@ func TestWorkers(t *testing.T) {
 			}
 		}},
 		{"a restart of the master", func(m *host) { m.redis.Restart() }},
-		{"a restart of its agent", func(m *host) { m.signalGuard(syscall.SIGTERM) }},
+		{"a restart of its agent", func(m *host) { m.signalSidecar(syscall.SIGTERM) }},
 		{"kill -9 of the master", func(m *host) { m.redis.Kill() }},
 	} {
 		old := g.host(g.master())

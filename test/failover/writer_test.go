@@ -29,7 +29,7 @@ type writers struct {
 	key     string
 	wait    int // replicas for WAIT; 0 if it is not used
 	journal *journal
-	pace    *pace
+	pace    *pacer
 }
 
 // run writes until ctx is done.

@@ -50,7 +50,7 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if r.Method == http.MethodPut {
-		w = versioned{w}
+		w = versionIDWriter{w}
 	}
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		host, _, _ := net.SplitHostPort(r.RemoteAddr)
@@ -65,10 +65,10 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	b.proxy.ServeHTTP(w, r)
 }
 
-// versioned adds the id of a version to a response.
-type versioned struct{ http.ResponseWriter }
+// versionIDWriter adds the id of a version to a response.
+type versionIDWriter struct{ http.ResponseWriter }
 
-func (v versioned) WriteHeader(status int) {
+func (v versionIDWriter) WriteHeader(status int) {
 	v.Header().Set("X-Amz-Version-Id", "1")
 	v.ResponseWriter.WriteHeader(status)
 }

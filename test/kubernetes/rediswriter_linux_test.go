@@ -62,8 +62,8 @@ func (n namespace) awaitJob() (events []event) {
 	return events
 }
 
-// lostJobs calls f, and returns the acknowledged jobs that the master has lost since.
-func (n namespace) lostJobs(f func(namespace)) (lost []event) {
+// missingJobs calls f, and returns the acknowledged jobs that the master has lost since.
+func (n namespace) missingJobs(f func(namespace)) (lost []event) {
 	n.awaitReplicas(2)
 	before := n.awaitJob()
 	f(n)
@@ -93,7 +93,7 @@ func (n namespace) lostJobs(f func(namespace)) (lost []event) {
 // orderlyStep runs a step that must neither lose a job, nor report a loss.
 func (n namespace) orderlyStep(name string, f func(namespace)) {
 	n.step(name, func(n namespace) {
-		if lost := n.lostJobs(f); len(lost) > 0 {
+		if lost := n.missingJobs(f); len(lost) > 0 {
 			n.Errorf("the master lacks %d jobs, first %v", len(lost), lost[0])
 		}
 		if n.run(inPod+"redis history -g cache -o json | jq 'select(.lost)'") != "" {
@@ -106,7 +106,7 @@ func (n namespace) orderlyStep(name string, f func(namespace)) {
 func (n namespace) crashStep(name string, f func(namespace)) {
 	n.step(name, func(n namespace) {
 		began := time.Now()
-		if lost := n.lostJobs(f); len(lost) > 0 && lost[0].time.Before(began) {
+		if lost := n.missingJobs(f); len(lost) > 0 && lost[0].time.Before(began) {
 			n.Errorf("the master lacks the old job %v", lost[0])
 		}
 	})

@@ -120,7 +120,7 @@ func moveBetweenZones(n namespace) {
 			n.enter(n.section("Check the zones", "doozer-1", server)[1], n.section("Check the zones")[1])
 		}, "doozer-1", server)
 	}
-	lost := n.forRedis().lostJobs(func(namespace) {
+	lost := n.forRedis().missingJobs(func(namespace) {
 		n.run("kubectl cordon -l %s=%s", zoneLabel, zone)
 		move()
 		n.checkZones(2)

@@ -103,7 +103,7 @@ type fullCluster struct {
 	memory   int64 // of each node, in bytes
 	value    []byte
 	files    int // with that value
-	watchdog *watchdog
+	watchdog *memoryMonitor
 	lock     *lock.Lock
 }
 

@@ -39,29 +39,29 @@ func script(t *testing.T, text string) string {
 	return path
 }
 
-// watchdog records the peaks of the anonymous memory of processes. The kernel can't reclaim
+// memoryMonitor records the peaks of the anonymous memory of processes. The kernel can't reclaim
 // that memory, and kills a container in which it reaches the limit.
-type watchdog struct {
+type memoryMonitor struct {
 	mu    sync.Mutex // guards the fields below
 	pids  map[string]int
 	peaks map[string]int64
 }
 
 // newWatchdog returns a watchdog that runs until the test ends.
-func newWatchdog(t *testing.T) *watchdog {
-	w := &watchdog{pids: map[string]int{}, peaks: map[string]int64{}}
+func newWatchdog(t *testing.T) *memoryMonitor {
+	w := &memoryMonitor{pids: map[string]int{}, peaks: map[string]int64{}}
 	every(t, 10*time.Millisecond, w.sample)
 	return w
 }
 
 // follow makes w watch a process, instead of the previous one with that name.
-func (w *watchdog) follow(name string, pid int) {
+func (w *memoryMonitor) follow(name string, pid int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.pids[name] = pid
 }
 
-func (w *watchdog) sample() {
+func (w *memoryMonitor) sample() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for name, pid := range w.pids {
@@ -75,7 +75,7 @@ func (w *watchdog) sample() {
 }
 
 // takePeaks returns the peaks since the previous call, in bytes.
-func (w *watchdog) takePeaks() map[string]int64 {
+func (w *memoryMonitor) takePeaks() map[string]int64 {
 	w.sample()
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
-// A start is a way in which people start the program ./server.
-type start struct {
+// A startMethod is a way in which people start the program ./server.
+type startMethod struct {
 	name    string
 	command string // the words after "--"
 	file    string // the text of the file "start"
@@ -28,7 +28,7 @@ type start struct {
 const trapped = " HUP INT QUIT TERM USR1\n"
 
 // The scripts name their shell, because dash and bash treat SIGQUIT differently.
-var starts = []start{
+var starts = []startMethod{
 	{name: "plain script", command: "dash start", file: "./server serve old\necho done"},
 	{name: "directly", command: "./server serve old"},
 	{name: "exec", command: "dash start", file: "exec ./server serve old"},
@@ -43,10 +43,10 @@ var starts = []start{
 	underMake,
 }
 
-var underMake = start{name: "make", command: "make -f start", file: "all:\n\t./server serve old; echo done", survivesReload: true}
+var underMake = startMethod{name: "make", command: "make -f start", file: "all:\n\t./server serve old; echo done", survivesReload: true}
 
-// An ending is a way in which a command ends.
-type ending struct {
+// An endMethod is a way in which a command ends.
+type endMethod struct {
 	name string
 	// verb has the words before "--". NAME stands for a name that no other trial uses.
 	verb string
@@ -74,7 +74,7 @@ func toDoozer(sig syscall.Signal) func(*trial) {
 
 func typing(key string) func(*trial) {
 	return func(tr *trial) {
-		tr.awaitWitness()
+		tr.awaitProbe()
 		if _, err := tr.keyboard.WriteString(key); err != nil {
 			tr.t.Fatal(err)
 		}
@@ -83,9 +83,9 @@ func typing(key string) func(*trial) {
 
 const plainLock = "lock --ttl 10m NAME"
 
-var closedTerminal = ending{name: "closed terminal", verb: plainLock, lock: "NAME", terminal: true, end: func(tr *trial) { tr.keyboard.Close() }}
+var closedTerminal = endMethod{name: "closed terminal", verb: plainLock, lock: "NAME", terminal: true, end: func(tr *trial) { tr.keyboard.Close() }}
 
-var endings = []ending{
+var endings = []endMethod{
 	{name: "SIGTERM", verb: plainLock, lock: "NAME", end: toDoozer(syscall.SIGTERM)},
 	{name: "Ctrl-C", verb: plainLock, lock: "NAME", terminal: true, interrupts: true, end: typing("\x03")},
 	{name: "Ctrl-Backslash", verb: plainLock, lock: "NAME", terminal: true, end: typing("\x1c")},
@@ -97,11 +97,11 @@ var endings = []ending{
 	{name: "doozer killed", verb: plainLock, lock: "NAME", end: toDoozer(syscall.SIGKILL)},
 	{name: "lock lost", verb: "lock NAME", lock: "NAME", end: toDoozer(syscall.SIGSTOP)},
 	{name: "SIGTERM to the group", verb: plainLock, lock: "NAME", end: func(tr *trial) {
-		tr.awaitWitness()
+		tr.awaitProbe()
 		tr.signal(-tr.firstProcess(), syscall.SIGTERM) // as timeout does when it expires
 	}},
 	{name: "SIGTERM to the first process", verb: plainLock, lock: "NAME", firstAlone: true, end: func(tr *trial) {
-		tr.awaitWitness()
+		tr.awaitProbe()
 		tr.signal(tr.firstProcess(), syscall.SIGTERM)
 	}},
 	{name: "elect", verb: "elect --ttl 10m --grace 1m NAME", lock: "NAME", end: toDoozer(syscall.SIGTERM)},

@@ -66,8 +66,8 @@ type judge struct {
 	granted      map[int64]bool // by token
 	lastToken    int64          // of an exclusive holder
 	queue        []entry
-	waits        map[int64]*wait     // by token
-	lost         map[int64]time.Time // when each abandoned lock was lost, by token
+	waits        map[int64]*waitProgress // by token
+	lost         map[int64]time.Time     // when each abandoned lock was lost, by token
 	deadSince    map[*program]time.Time
 	excusedUntil time.Time // the nodes are healthy from then on
 	failure      failure   // the latest
@@ -81,7 +81,7 @@ func newJudge(limit int, c condition) *judge {
 		owners:    map[string]*program{},
 		holders:   map[*hold]bool{},
 		granted:   map[int64]bool{},
-		waits:     map[int64]*wait{},
+		waits:     map[int64]*waitProgress{},
 		lost:      map[int64]time.Time{},
 		deadSince: map[*program]time.Time{},
 	}

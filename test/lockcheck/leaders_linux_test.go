@@ -30,9 +30,9 @@ func TestHelperOfFailedLeader(t *testing.T) {
 		{"SIGKILL under nohup", "kill -9 $$", true},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			s := start{name: row.name, command: "dash start"}
+			s := startMethod{name: row.name, command: "dash start"}
 			s.file = "./server serve old &\nuntil [ -e fail ]; do sleep 0.01; done\n" + row.failure
-			tr := newTrial(t, c, s, ending{name: "elect", verb: "elect --ttl 10m NAME", lock: "NAME", nohup: row.nohup, end: func(tr *trial) {
+			tr := newTrial(t, c, s, endMethod{name: "elect", verb: "elect --ttl 10m NAME", lock: "NAME", nohup: row.nohup, end: func(tr *trial) {
 				tr.must(os.WriteFile(tr.path("fail"), nil, 0o666))
 			}})
 			tr.run()
@@ -69,8 +69,8 @@ func TestGunicornReloads(t *testing.T) {
 	need.Tier(t, need.Long)
 	need.Signals()
 	c := testbed.Start(t, testbed.Options{Binary: programs.Doozerd(t), Nodes: 1})
-	s := start{name: "gunicorn", command: "/usr/bin/python3 -m gunicorn --bind 127.0.0.1:0 app:app"}
-	tr := newTrial(t, c, s, ending{name: "elect", verb: "elect --ttl 10m NAME"})
+	s := startMethod{name: "gunicorn", command: "/usr/bin/python3 -m gunicorn --bind 127.0.0.1:0 app:app"}
+	tr := newTrial(t, c, s, endMethod{name: "elect", verb: "elect --ttl 10m NAME"})
 	tr.must(os.WriteFile(tr.path("app.py"), []byte(slowApp), 0o666))
 	tr.startOld()
 	var port int

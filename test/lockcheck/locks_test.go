@@ -90,8 +90,8 @@ func TestCanaries(t *testing.T) {
 		breaks promise
 	}{
 		{"clocks run at half speed", openWithSlowClock, exclusion},
-		{"Await overlooks the holder", openWith(func(st session.Store) session.Store { return hasty{st} }), exclusion},
-		{"Await hides who is ahead", openWith(func(st session.Store) session.Store { return deaf{st} }), takeover},
+		{"Await overlooks the holder", openWith(func(st session.Store) session.Store { return earlyGrantStore{st} }), exclusion},
+		{"Await hides who is ahead", openWith(func(st session.Store) session.Store { return missedWakeStore{st} }), takeover},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := scenario{kind: mutex, condition: calm, ttls: shortTTL, length: time.Hour, seed: need.Seed(), canary: c.open}
@@ -114,10 +114,10 @@ func openWith(wrap func(session.Store) session.Store) opener {
 	}
 }
 
-// hasty reports to the first waiter that no entry is ahead.
-type hasty struct{ session.Store }
+// earlyGrantStore reports to the first waiter that no entry is ahead.
+type earlyGrantStore struct{ session.Store }
 
-func (s hasty) Await(ctx context.Context, a client.Await) (client.Awaited, error) {
+func (s earlyGrantStore) Await(ctx context.Context, a client.Await) (client.Awaited, error) {
 	res, err := s.Store.Await(ctx, a)
 	if res.Older == 1 {
 		res.Older = 0
@@ -126,10 +126,10 @@ func (s hasty) Await(ctx context.Context, a client.Await) (client.Awaited, error
 	return res, err
 }
 
-// deaf doesn't end a long wait when the entry directly ahead changes.
-type deaf struct{ session.Store }
+// missedWakeStore doesn't end a long wait when the entry directly ahead changes.
+type missedWakeStore struct{ session.Store }
 
-func (s deaf) Await(ctx context.Context, a client.Await) (client.Awaited, error) {
+func (s missedWakeStore) Await(ctx context.Context, a client.Await) (client.Awaited, error) {
 	a.Known = ""
 	for {
 		res, err := s.Store.Await(ctx, a)

@@ -18,8 +18,8 @@ const (
 	httpWindow = 128
 )
 
-// A wait is the progress of a healthy waiter.
-type wait struct {
+// A waitProgress is the progress of a healthy waiter.
+type waitProgress struct {
 	began      time.Time       // when the judge first saw it
 	behindDead time.Time       // when dead was set
 	dead       []time.Duration // the result of deadInTheWay
@@ -87,7 +87,7 @@ func (j *judge) checkWaiter(e entry, older []entry) {
 	}
 	w := j.waits[e.token]
 	if w == nil {
-		w = &wait{began: time.Now()}
+		w = &waitProgress{began: time.Now()}
 		j.waits[e.token] = w
 	}
 	ahead := slices.DeleteFunc(slices.Clone(older), func(a entry) bool { return a.shared && e.shared })

@@ -134,8 +134,8 @@ func (l *load) finish() {
 	ledger := l.ledger()
 	for name, err := range map[string]error{
 		"linearizable": check.Linearizable(ops, hangLimit),
-		"serializable": check.Serial(ops, ledger),
-		"exactly once": check.Applied(ops, ledger, loadDir),
+		"serializable": check.Serializable(ops, ledger),
+		"exactly once": check.ExactlyOnce(ops, ledger, loadDir),
 	} {
 		if err != nil {
 			l.t.Errorf("%s: %v", name, err)
@@ -151,7 +151,7 @@ func (l *load) finish() {
 
 // ledger returns the committed log. The store forgets the heartbeats of a session, so each
 // missing rev gets a change of a file that no caller reads.
-func (l *load) ledger() *check.Ledger {
+func (l *load) ledger() *check.ChangeLog {
 	var log []check.Event
 	var rev int64
 	for e, err := range l.db.Log(l.t.Context(), "/**", client.From(1)) {
@@ -164,7 +164,7 @@ func (l *load) ledger() *check.Ledger {
 		log = append(log, testbed.EventOf(e))
 		rev = e.Rev
 	}
-	ledger, err := check.NewLedger(log)
+	ledger, err := check.NewChangeLog(log)
 	if err != nil {
 		l.t.Fatal(err)
 	}

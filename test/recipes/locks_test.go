@@ -14,7 +14,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
@@ -114,11 +114,11 @@ func must(t *testing.T, err error) {
 }
 
 // queue returns the entries of the examples' lock.
-func queue(t *testing.T, c *doozertest.Cluster) []line.Entry {
+func queue(t *testing.T, c *doozertest.Cluster) []lockqueue.Entry {
 	t.Helper()
 	db := c.Client()
 	defer db.Close()
-	state, _, err := line.Read(t.Context(), db, "nightly")
+	state, _, err := lockqueue.Read(t.Context(), db, "nightly")
 	must(t, err)
 	return state.Entries
 }

@@ -217,7 +217,7 @@ func (k *call) giveUp() {
 func (k *call) request(tag uint64, timeout uint32) *doozerpb.Request {
 	r := &doozerpb.Request{Tag: tag, TimeoutMs: timeout}
 	id := &doozerpb.WriteId{Client: k.client, Seq: k.seq, Ack: min(k.c.settledBelow(), k.seq)}
-	if k.withoutID || k.attempts > 1 && k.c.w.cfg.Wrong.RetryWithoutID {
+	if k.withoutID || k.attempts > 1 && k.c.w.cfg.Misbehavior.RetryWithoutID {
 		id = nil
 	}
 	switch k.kind {

@@ -14,30 +14,30 @@ func TestCanaries(t *testing.T) {
 	need.Tier(t, need.All)
 	for _, c := range []struct {
 		name  string
-		wrong Wrong
+		wrong Misbehavior
 		nodes int
 	}{
-		{"a disk that lies about syncs", Wrong{LyingDisk: true}, 0},
-		{"an answer before the log is synced", Wrong{EarlyAck: true}, 0},
-		{"a vote that is not stored", Wrong{ForgetVote: true}, 3},
-		{"a read that asks no majority", Wrong{StaleReads: true}, 3},
-		{"a retry without its number", Wrong{RetryWithoutID: true}, 0},
-		{"a watch that loses a change", Wrong{DropEvent: true}, 0},
-		{"a watch that repeats a change", Wrong{RepeatEvent: true}, 0},
-		{"a watch that splits a rev", Wrong{SplitRev: true}, 0},
-		{"a mark that is too high", Wrong{EarlyMark: true}, 0},
-		{"a watch that misses a heartbeat", Wrong{DropBeat: true}, 0},
-		{"a state machine that reads a clock", Wrong{OtherTime: true}, 3},
-		{"a checkpoint that is lost", Wrong{LostCheckpoint: true}, 0},
-		{"a checkpoint that forgets the members", Wrong{OldMembers: true}, 3},
-		{"a leader that takes living voters for dead", Wrong{DeafLeader: true}, 3},
-		{"a leader that changes voters without a probe", Wrong{NoProbe: true}, 3},
-		{"a restored node that finds no rivals", Wrong{NoRivals: true}, 3},
-		{"a node that stays cut off", Wrong{NeverHeal: true}, 3},
-		{"a damaged node that stays out", Wrong{NoRejoin: true}, 3},
-		{"an end of the log that vanishes", Wrong{VanishedEnd: true}, 3},
+		{"a disk that lies about syncs", Misbehavior{LyingDisk: true}, 0},
+		{"an answer before the log is synced", Misbehavior{EarlyAck: true}, 0},
+		{"a vote that is not stored", Misbehavior{ForgetVote: true}, 3},
+		{"a read that asks no majority", Misbehavior{StaleReads: true}, 3},
+		{"a retry without its number", Misbehavior{RetryWithoutID: true}, 0},
+		{"a watch that loses a change", Misbehavior{DropEvent: true}, 0},
+		{"a watch that repeats a change", Misbehavior{RepeatEvent: true}, 0},
+		{"a watch that splits a rev", Misbehavior{SplitRev: true}, 0},
+		{"a mark that is too high", Misbehavior{EarlyMark: true}, 0},
+		{"a watch that misses a heartbeat", Misbehavior{DropBeat: true}, 0},
+		{"a state machine that reads a clock", Misbehavior{OtherTime: true}, 3},
+		{"a checkpoint that is lost", Misbehavior{DropCheckpoint: true}, 0},
+		{"a checkpoint that forgets the members", Misbehavior{OldMembers: true}, 3},
+		{"a leader that takes living voters for dead", Misbehavior{DeafLeader: true}, 3},
+		{"a leader that changes voters without a probe", Misbehavior{NoProbe: true}, 3},
+		{"a restored node that finds no rivals", Misbehavior{NoRivals: true}, 3},
+		{"a node that stays cut off", Misbehavior{NeverHeal: true}, 3},
+		{"a damaged node that stays out", Misbehavior{NoRejoin: true}, 3},
+		{"an end of the log that vanishes", Misbehavior{VanishedEnd: true}, 3},
 	} {
-		if need.Race && c.wrong != (Wrong{StaleReads: true}) {
+		if need.Race && c.wrong != (Misbehavior{StaleReads: true}) {
 			continue
 		}
 		t.Run(c.name, func(t *testing.T) {
@@ -51,7 +51,7 @@ func TestCanaries(t *testing.T) {
 				lasts = damageFor
 			}
 			for seed := range uint64(seeds) {
-				_, err := run(t, Config{Seed: seed + 1, Nodes: c.nodes, For: lasts, Damage: damage, Wrong: c.wrong})
+				_, err := run(t, Config{Seed: seed + 1, Nodes: c.nodes, For: lasts, Damage: damage, Misbehavior: c.wrong})
 				if err != nil {
 					t.Logf("seed %d: %.300v", seed+1, err)
 					return

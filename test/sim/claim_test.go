@@ -30,8 +30,8 @@ func (c *claim) ask() {
 		if n.claim != c {
 			return // the process was killed
 		}
-		patient := n.w.now-c.started < int64(timeline.ClaimPatience)
-		step, addr := timeline.Next(rivals, patient)
+		patient := n.w.now-c.started < int64(timeline.ClaimTimeout)
+		step, addr := timeline.NextClaimStep(rivals, patient)
 		switch step {
 		case timeline.Serve:
 			n.w.timelines.checkClaim(n, round)
@@ -40,7 +40,7 @@ func (c *claim) ask() {
 			n.mayServe = true
 			n.claim = nil
 			n.start()
-		case timeline.Again:
+		case timeline.AskAgain:
 			n.w.after(timeline.ClaimInterval, func() {
 				if n.claim == c {
 					c.ask()
@@ -49,7 +49,7 @@ func (c *claim) ask() {
 		case timeline.Blocked:
 			n.w.tracef("timeline %d: the first node can't serve beside %s", n.w.number(), addr)
 			n.kill(false)
-		case timeline.Lost:
+		case timeline.GiveUp:
 			n.supersede("the claim was lost to " + addr)
 		}
 	})
@@ -69,12 +69,12 @@ func (n *node) askRivals(done func(map[string]timeline.Rival)) {
 	for _, addr := range addrs {
 		n.site.ask(h.siteAt(addr), func(r *doozerpb.WhoResponse, err error) {
 			switch {
-			case n.w.cfg.Wrong.NoRivals:
+			case n.w.cfg.Misbehavior.NoRivals:
 				out[addr] = timeline.Rival{}
 			case err != nil:
-				out[addr] = timeline.Rival{State: timeline.Unclear}
+				out[addr] = timeline.Rival{State: timeline.RivalUnclear}
 			case r != nil:
-				out[addr] = self.Evaluate(r)
+				out[addr] = self.Classify(r)
 			default:
 				out[addr] = timeline.Rival{}
 			}
@@ -102,7 +102,7 @@ func (n *node) self() *timeline.Node {
 	return &timeline.Node{
 		ID:          n.id,
 		Cluster:     c.ClusterID[:],
-		History:     timeline.ID{Epoch: c.Epoch, Random: n.w.bootstrap[:]},
+		Timeline:    timeline.ID{Epoch: c.Epoch, Random: n.w.bootstrap[:]},
 		Incarnation: incarnation,
 		Origin:      n.origin,
 	}
@@ -125,7 +125,7 @@ func (h *timelines) watchRivals(n *node) {
 	n.w.every(func() time.Duration { d := next; next = timeline.CheckInterval; return d }, func() bool {
 		if runs() && len(n.rivals()) > 0 && !n.paused() {
 			n.askRivals(func(rivals map[string]timeline.Rival) {
-				if newer, _ := timeline.Check(rivals); newer != "" && runs() {
+				if newer, _ := timeline.CheckRivals(rivals); newer != "" && runs() {
 					n.supersede("a newer timeline is served at " + newer)
 				}
 			})

@@ -90,9 +90,9 @@ func (c *client) connect() *session {
 func (c *client) caller() access.Caller {
 	name := fmt.Sprintf("client%d", c.id)
 	if c.w.set.keyed {
-		return access.NewCaller("", access.Shown{Founder: name}, "")
+		return access.NewCaller("", access.ProvenCredentials{Founder: name}, "")
 	}
-	return access.Anybody(name)
+	return access.OpenCaller(name)
 }
 
 // disconnect ends a session. Requests in flight may have arrived, but responses in

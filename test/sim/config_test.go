@@ -26,13 +26,13 @@ type Config struct {
 	Random func(seed uint64)
 	// Trace receives a line for each thing that happens. It may be nil.
 	Trace func(line string)
-	// Wrong makes the environment misbehave.
-	Wrong Wrong
+	// Misbehavior makes the environment misbehave.
+	Misbehavior Misbehavior
 }
 
-// Wrong makes the environment misbehave, so that tests can show that the checks
+// Misbehavior makes the environment misbehave, so that tests can show that the checks
 // notice. The product's code is the same in each case.
-type Wrong struct {
+type Misbehavior struct {
 	// LyingDisk reports every second sync of the log as successful without syncing.
 	LyingDisk bool
 	// EarlyAck sends responses shortly before the log is synced.
@@ -52,8 +52,8 @@ type Wrong struct {
 	DropBeat bool
 	// OtherTime gives one node's state machine a different time for some entries.
 	OtherTime bool
-	// LostCheckpoint loses the checkpoint when the power is cut.
-	LostCheckpoint bool
+	// DropCheckpoint loses the checkpoint when the power is cut.
+	DropCheckpoint bool
 	// OldMembers starts nodes with the cluster's first members instead of those in
 	// the checkpoint.
 	OldMembers bool

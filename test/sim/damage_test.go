@@ -31,7 +31,7 @@ func (w *world) useDamageProfile() {
 	s.restores = false
 	s.faultGap /= 3
 	s.controlGap = 200 * time.Millisecond
-	s.timing.Ready = 500 * time.Millisecond
+	s.timing.ReadyAfter = 500 * time.Millisecond
 }
 
 // startDamage damages a disk at random times until the faults end, and at least once.
@@ -53,7 +53,7 @@ func (f *faults) startDamage() {
 // damage stops a node, and damages its disk before it starts again.
 func (f *faults) damage(n *node) {
 	w := f.w
-	if n.setAside == datadir.MaxSetAside || len(w.disks) > maxID-5 {
+	if n.setAside == datadir.MaxDamagedDirs || len(w.disks) > maxID-5 {
 		return
 	}
 	if !w.canDamage(n) {
@@ -74,8 +74,8 @@ func (f *faults) damage(n *node) {
 	n.disk.damaged = true
 }
 
-// lostNames returns the names of the nodes whose disk is lost, or may be damaged.
-func (w *world) lostNames() map[string]bool {
+// namesWithoutData returns the names of the nodes whose disk is lost, or may be damaged.
+func (w *world) namesWithoutData() map[string]bool {
 	lost := map[string]bool{}
 	for _, a := range w.control.nodes {
 		if n := w.node(a.id); n == nil || n.disk.damaged {
@@ -98,7 +98,7 @@ func (w *world) canDamage(n *node) bool {
 	if m.Joint() {
 		voters = min(voters, len(m.Outgoing))
 	}
-	lost := w.lostNames()
+	lost := w.namesWithoutData()
 	if a := w.control.node(n.id); a != nil {
 		lost[a.name] = true
 	}
@@ -163,7 +163,7 @@ func (d *disk) erase(what string, change func(*faultfs.MemFS)) string {
 	}
 	trial := copyOf(d.fs)
 	change(trial)
-	if after := d.endOfLog(trial); after != "" && after != before && !d.n.w.cfg.Wrong.VanishedEnd {
+	if after := d.endOfLog(trial); after != "" && after != before && !d.n.w.cfg.Misbehavior.VanishedEnd {
 		d.n.w.result.Traceless++
 		return ""
 	}
@@ -204,7 +204,7 @@ func (n *node) foundDamage(err error) {
 	n.refuses = !n.disk.hadFault()
 	n.kill(n.disk.cut)
 	n.bootLater(300*time.Millisecond, time.Second)
-	if w.cfg.Wrong.NoRejoin || n.setAside == datadir.MaxSetAside {
+	if w.cfg.Misbehavior.NoRejoin || n.setAside == datadir.MaxDamagedDirs {
 		return
 	}
 	incarnation := n.incarnation
@@ -229,7 +229,7 @@ func (n *node) rejoin() {
 	w := n.w
 	a := w.control.node(n.id)
 	w.destroy(n, "its files are damaged")
-	if a == nil || a.wish == members.Leave {
+	if a == nil || a.wish == members.WishLeave {
 		return
 	}
 	w.result.Rejoins++

@@ -60,10 +60,10 @@ func (d *disk) setImage(im *image) {
 	d.newest = max(d.newest, im.meta.Index)
 }
 
-// recordSegment acts like datadir.Past.RecordSegment.
+// recordSegment acts like datadir.RunTracker.RecordSegment.
 func (d *disk) recordSegment(seq uint64) error {
 	if d.cut {
-		return faultfs.ErrPower
+		return faultfs.ErrPowerCut
 	}
 	d.segment = seq
 	return nil
@@ -79,7 +79,7 @@ func (d *disk) fileSystem() wal.FS {
 		d.cutAfter, d.bootCut = d.bootCut-1, 0
 	}
 	d.fs.SetFault(d.fault)
-	if d.n.w.cfg.Wrong.LyingDisk {
+	if d.n.w.cfg.Misbehavior.LyingDisk {
 		return lyingFS{d.fs, d}
 	}
 	return d.fs
@@ -88,7 +88,7 @@ func (d *disk) fileSystem() wal.FS {
 // fault returns the error to inject into a file operation, if any.
 func (d *disk) fault(op faultfs.Op) error {
 	if d.cut {
-		return faultfs.ErrPower
+		return faultfs.ErrPowerCut
 	}
 	if d.cutAfter >= 0 && op.Kind.Changes() {
 		d.cutAfter--
@@ -124,7 +124,7 @@ func (d *disk) powerCut(at string) error {
 	d.n.w.tracef("node %d loses power at %s", d.n.id, at)
 	d.cut, d.injected = true, true
 	d.afterCut = d.fs.CrashClone(d.n.w.rng)
-	return faultfs.ErrPower
+	return faultfs.ErrPowerCut
 }
 
 func countDown(n *int) bool {
@@ -159,7 +159,7 @@ func (d *disk) handleExit(power bool) {
 	case d.syncFailed:
 		d.fs.ForgetDirty()
 	}
-	if power && d.n.w.cfg.Wrong.LostCheckpoint {
+	if power && d.n.w.cfg.Misbehavior.DropCheckpoint {
 		d.image = firstImage(d.n.w.set.nodes)
 	}
 	d.cut = false

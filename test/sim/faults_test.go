@@ -118,7 +118,7 @@ func (f *faults) heal() {
 			n.bootLater(0, 50*time.Millisecond)
 		}
 	}
-	if w.cfg.Wrong.NeverHeal {
+	if w.cfg.Misbehavior.NeverHeal {
 		for _, n := range w.nodes {
 			w.net.setCut(1, n.id, true)
 		}

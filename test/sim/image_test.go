@@ -92,7 +92,7 @@ func (s *database) Load(fn func(k, v []byte) error) error {
 func (s *database) replace(im *image) error {
 	d := s.d
 	if d.cut {
-		return faultfs.ErrPower
+		return faultfs.ErrPowerCut
 	}
 	if d.full {
 		return d.inject(syscall.ENOSPC)

@@ -81,12 +81,12 @@ func (w *world) handleRemoval(n *node) {
 	}
 }
 
-// replaceLost acts as an operator after the faults end. It destroys machines that
+// replaceMissingNodes acts as an operator after the faults end. It destroys machines that
 // can't become members because there are enough standbys. It removes lost nodes
 // that have no replacement, or replaces them if no standby remains.
 // docs/cluster.md#replace-a-dead-machine leaves this to the operator. The liveness
 // mode does without it.
-func (w *world) replaceLost() {
+func (w *world) replaceMissingNodes() {
 	m := w.truth.members.last()
 	named := map[string]bool{}
 	for _, n := range w.nodes {
@@ -106,7 +106,7 @@ func (w *world) replaceLost() {
 		case len(m.Learners) == 0:
 			w.join(a.name)
 		default:
-			a.wish = members.Leave
+			a.wish = members.WishLeave
 		}
 	}
 }

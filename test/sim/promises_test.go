@@ -114,7 +114,7 @@ type simLog struct {
 // Append implements consensus.Log.
 func (l *simLog) Append(hs *raftpb.HardState, entries []*raftpb.Entry, sync bool) error {
 	d := l.n.disk
-	wrong := &l.n.w.cfg.Wrong
+	wrong := &l.n.w.cfg.Misbehavior
 	p := &d.promises
 	if wrong.ForgetVote && hs != nil {
 		hs = &raftpb.HardState{Term: hs.Term, Vote: new(uint64(0)), Commit: hs.Commit}

@@ -13,8 +13,8 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// restored is the beginning of a restored timeline.
-type restored struct {
+// timelineStart is the beginning of a restored timeline.
+type timelineStart struct {
 	image *image
 	state *store.Store
 	// from is the timeline that was restored.
@@ -138,7 +138,7 @@ func (w *world) continueWith(st *store.Store, origin *timeline.Origin, s *site, 
 		return
 	}
 	h := w.timelines
-	next := &world{engine: w.engine, set: w.set, timelines: h, restored: &restored{&image{meta, recordsOf(st)}, st, w}}
+	next := &world{engine: w.engine, set: w.set, timelines: h, restored: &timelineStart{&image{meta, recordsOf(st)}, st, w}}
 	next.set.nodes = 1
 	next.set.watches = 0
 	next.set.membersChange = true
@@ -183,7 +183,7 @@ func (d *disk) restore(im *image) error {
 }
 
 // restore makes the truth begin with a restored state.
-func (t *truth) restore(r *restored) {
+func (t *truth) restore(r *timelineStart) {
 	st := r.state
 	p := t.history
 	p.config = st.Config()

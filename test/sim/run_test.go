@@ -120,7 +120,7 @@ func (w *world) heal() {
 	}
 	w.every(func() time.Duration { return time.Second }, func() bool {
 		if recovering {
-			w.replaceLost()
+			w.replaceMissingNodes()
 		}
 		return recovering
 	})
@@ -161,7 +161,7 @@ func (w *world) status() string {
 			fmt.Fprintf(&b, "node %d is down\n", n.id)
 			continue
 		}
-		fmt.Fprintf(&b, "node %d at rev %d: %+v, holds %+v, work %+v\n", n.id, n.machine.Rev(), n.step.Status(), n.step.Held(), n.step.Work())
+		fmt.Fprintf(&b, "node %d at rev %d: %+v, holds %+v, work %+v\n", n.id, n.machine.Rev(), n.step.Status(), n.step.ResourceUse(), n.step.PendingSteps())
 	}
 	return b.String()
 }
@@ -192,7 +192,7 @@ func (w *world) notRecovered(probes []*probe) string {
 		if !n.up || n.machine.Rev() != rev || n.step.Applied() != index {
 			return fmt.Sprintf("node %d is behind rev %d", n.id, rev)
 		}
-		if h := n.step.Held(); h != (consensus.Held{}) {
+		if h := n.step.ResourceUse(); h != (consensus.ResourceUse{}) {
 			return fmt.Sprintf("node %d has pending work: %+v", n.id, h)
 		}
 	}

@@ -87,16 +87,16 @@ func (s *site) ask(to *site, done func(*doozerpb.WhoResponse, error)) {
 // who returns the response of the process to a Who request.
 func (n *node) who() *doozerpb.WhoResponse {
 	if n.claim != nil {
-		return n.self().Response()
+		return n.self().WhoResponse()
 	}
 	self := n.self()
-	return &doozerpb.WhoResponse{Header: n.header(), Incarnation: self.Incarnation, BootstrapId: self.History.Random}
+	return &doozerpb.WhoResponse{Header: n.header(), Incarnation: self.Incarnation, BootstrapId: self.Timeline.Random}
 }
 
 // header returns the header of the server's responses.
 func (n *node) header() *doozerpb.Header {
 	response := &doozerpb.DoResponse{}
-	do := n.server.Do(access.Anybody("rival"), func(m []byte) {
+	do := n.server.Do(access.OpenCaller("rival"), func(m []byte) {
 		if err := proto.Unmarshal(m, response); err != nil {
 			n.w.fail("can't decode a response of node %d: %v", n.id, err)
 		}

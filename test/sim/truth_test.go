@@ -263,7 +263,7 @@ func (r *recorder) Apply(index uint64, now int64, commands [][]byte, results []a
 	before := r.Rev()
 	at := now
 	r.entries++
-	if r.n.w.cfg.Wrong.OtherTime && r.n.id == 2 && r.entries%20 == 0 {
+	if r.n.w.cfg.Misbehavior.OtherTime && r.n.id == 2 && r.entries%20 == 0 {
 		at++
 	}
 	r.Machine.Apply(index, at, commands, results)

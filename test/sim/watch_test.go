@@ -376,9 +376,9 @@ func sameEvent(got *doozerpb.Event, want *store.Event) bool {
 		got.Time == want.Time && string(got.Value) == string(want.Value()) && (got.Kind == doozerpb.Event_DEL) == want.Del()
 }
 
-// corrupt changes a message as Config.Wrong says.
+// corrupt changes a message as Config.Misbehavior says.
 func (v *watch) corrupt(m *doozerpb.WatchResponse, live bool) []*doozerpb.WatchResponse {
-	wrong := &v.w.cfg.Wrong
+	wrong := &v.w.cfg.Misbehavior
 	n := len(m.Events)
 	events := m.Kind == doozerpb.WatchResponse_EVENTS
 	switch {

@@ -34,7 +34,7 @@ type world struct {
 	// bootstrap is the random id of the timeline.
 	bootstrap [16]byte
 	// restored is the beginning of a restored timeline, or nil.
-	restored *restored
+	restored *timelineStart
 	// timelines is set once the cluster may be restored.
 	timelines *timelines
 
@@ -173,9 +173,9 @@ func (w *world) fail(format string, args ...any) {
 	}
 }
 
-// guard runs code of the product. A panic is a violation unless excused returns
+// catchPanic runs code of the product. A panic is a violation unless excused returns
 // true.
-func (w *world) guard(fn func(), excused func() bool) (panicked bool) {
+func (w *world) catchPanic(fn func(), excused func() bool) (panicked bool) {
 	defer func() {
 		if r := recover(); r != nil {
 			panicked = true

@@ -19,15 +19,15 @@ func Who(group, node string) string { return livestate.AgentPrefix + group + "/"
 // Only returns a store whose Get finds only the sessions of a node's agent. A caller that
 // deletes a session at the rev that it has read there can end no other.
 func Only(st session.Store, group, node string) session.Store {
-	return filter{st, Who(group, node)}
+	return agentSessionStore{st, Who(group, node)}
 }
 
-type filter struct {
+type agentSessionStore struct {
 	session.Store
 	who string
 }
 
-func (s filter) Get(ctx context.Context, path string, opts ...client.ReadOption) (client.File, error) {
+func (s agentSessionStore) Get(ctx context.Context, path string, opts ...client.ReadOption) (client.File, error) {
 	f, err := s.Store.Get(ctx, path, opts...)
 	if err != nil {
 		return f, err

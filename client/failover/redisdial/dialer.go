@@ -16,7 +16,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/internal/sys/wait"
+	"github.com/doozer-store/doozer/internal/sys/rediserr"
 )
 
 const (
@@ -28,9 +28,9 @@ const (
 	// register ends it early.
 	retryDial = 50 * time.Millisecond
 
-	// lookAgain is the interval at which a stale view is checked. There is no
+	// stalePoll is the interval at which a stale view is checked. There is no
 	// notification when it becomes fresh.
-	lookAgain = 20 * time.Millisecond
+	stalePoll = 20 * time.Millisecond
 )
 
 // ErrNoMaster is returned if a dial finds no master in time.
@@ -44,9 +44,9 @@ type Dialer struct {
 
 	mu    sync.Mutex // guards the fields below
 	conns map[*conn]bool
-	// end stops the goroutine that follows the register. It is nil while there are
+	// stopFollowing stops the goroutine that follows the register. It is nil while there are
 	// no connections.
-	end context.CancelFunc
+	stopFollowing context.CancelFunc
 }
 
 // New returns a Dialer, which can be used as long as src.
@@ -139,17 +139,17 @@ func (d *Dialer) dial(ctx context.Context, dial dialFunc) (net.Conn, error) {
 		var again <-chan time.Time
 		switch {
 		case !v.Fresh:
-			again = time.After(lookAgain)
+			again = time.After(stalePoll)
 		case v.Register.State == failover.Running: // in a switch, the old master disconnects its clients
 			nc, err := dial(ctx, "tcp", v.Register.Addr)
 			if err == nil {
-				if c := d.adopt(nc, reignOf(v)); c != nil {
+				if c := d.track(nc, masterTermOf(v)); c != nil {
 					return c, nil
 				}
 				continue // the master has changed in the meantime
 			}
 			// A timeout says less than an earlier error.
-			if failed == nil || !wait.TimedOut(err) && !errors.Is(err, context.Canceled) {
+			if failed == nil || !rediserr.TimedOut(err) && !errors.Is(err, context.Canceled) {
 				failed = err
 			}
 			again = time.After(retryDial)
@@ -181,28 +181,28 @@ func noMaster(v failover.View, failed, cause error) error {
 // dials again as after any closed connection.
 var errDropped = fmt.Errorf("the group has another master: %w", io.EOF)
 
-// reign identifies the period of one master. If a node is elected again, another
+// masterTerm identifies the period of one master. If a node is elected again, another
 // reign begins.
-type reign struct {
+type masterTerm struct {
 	node, addr, runID, replID string
 	start                     int64
 }
 
-func reignOf(v failover.View) reign {
+func masterTermOf(v failover.View) masterTerm {
 	r := v.Register
-	return reign{r.Node, r.Addr, r.RunID, r.ReplID, r.StartOffset}
+	return masterTerm{r.Node, r.Addr, r.RunID, r.ReplID, r.StartOffset}
 }
 
-// ended reports whether the reign r is over in v. An empty view does not end it.
-func ended(v failover.View, r reign) bool {
-	return v.Epoch != 0 && (!v.Register.Writable() || reignOf(v) != r)
+// termEnded reports whether the reign r is over in v. An empty view does not end it.
+func termEnded(v failover.View, r masterTerm) bool {
+	return v.Epoch != 0 && (!v.Register.Writable() || masterTermOf(v) != r)
 }
 
 // conn is a connection to one master.
 type conn struct {
 	net.Conn
 	d       *Dialer
-	reign   reign
+	term    masterTerm
 	dropped atomic.Bool
 }
 
@@ -258,22 +258,22 @@ type rawConn struct {
 	syscall.Conn
 }
 
-// adopt registers nc with d. If its master has been replaced, adopt closes nc and
+// track registers nc with d. If its master has been replaced, adopt closes nc and
 // returns nil.
-func (d *Dialer) adopt(nc net.Conn, r reign) net.Conn {
-	c := &conn{Conn: nc, d: d, reign: r}
+func (d *Dialer) track(nc net.Conn, r masterTerm) net.Conn {
+	c := &conn{Conn: nc, d: d, term: r}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	// If the register changes after this check, the follow goroutine drops the
 	// connection.
-	if ended(d.src.View(), r) {
+	if termEnded(d.src.View(), r) {
 		nc.Close()
 		return nil
 	}
 	d.conns[c] = true
-	if d.end == nil {
+	if d.stopFollowing == nil {
 		ctx, end := context.WithCancel(context.Background())
-		d.end = end
+		d.stopFollowing = end
 		go d.follow(ctx)
 	}
 	if raw, ok := nc.(syscall.Conn); ok {
@@ -287,9 +287,9 @@ func (d *Dialer) forget(c *conn) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.conns, c)
-	if len(d.conns) == 0 && d.end != nil {
-		d.end()
-		d.end = nil
+	if len(d.conns) == 0 && d.stopFollowing != nil {
+		d.stopFollowing()
+		d.stopFollowing = nil
 	}
 }
 
@@ -301,7 +301,7 @@ func (d *Dialer) follow(ctx context.Context) {
 		var old []*conn
 		d.mu.Lock()
 		for c := range d.conns {
-			if ended(v, c.reign) {
+			if termEnded(v, c.term) {
 				old = append(old, c)
 			}
 		}

@@ -139,7 +139,7 @@ func TestFollowerEnds(t *testing.T) {
 		a.Close()
 		a.Close()
 		d.mu.Lock()
-		running := d.end != nil
+		running := d.stopFollowing != nil
 		d.mu.Unlock()
 		if !running {
 			t.Fatal("the register is not followed though there is a connection")
@@ -147,7 +147,7 @@ func TestFollowerEnds(t *testing.T) {
 		b.Close()
 		d.mu.Lock()
 		left := len(d.conns)
-		running = d.end != nil
+		running = d.stopFollowing != nil
 		d.mu.Unlock()
 		if left != 0 || running {
 			t.Fatalf("%d connections remain, running %v", left, running)

@@ -21,7 +21,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
@@ -30,9 +30,9 @@ import (
 func CheckName(name string) error {
 	switch {
 	case strings.Contains(name, "/"):
-		return fmt.Errorf("%w: %q has a slash", line.ErrBadName, name)
-	case !line.ValidName(name):
-		return fmt.Errorf("%w: %q is empty, has only dots, or has one of *?[]{}\\", line.ErrBadName, name)
+		return fmt.Errorf("%w: %q has a slash", lockqueue.ErrBadName, name)
+	case !lockqueue.ValidName(name):
+		return fmt.Errorf("%w: %q is empty, has only dots, or has one of *?[]{}\\", lockqueue.ErrBadName, name)
 	}
 	return nil
 }
@@ -42,8 +42,8 @@ func CheckLockName(name string) error {
 	if err := CheckName(name); err != nil {
 		return err
 	}
-	if !line.ValidName("x/" + name) {
-		return fmt.Errorf("%w: %q is reserved for files of locks", line.ErrBadName, name)
+	if !lockqueue.ValidName("x/" + name) {
+		return fmt.Errorf("%w: %q is reserved for files of locks", lockqueue.ErrBadName, name)
 	}
 	return nil
 }
@@ -53,8 +53,8 @@ type File struct {
 	Path string
 	Rev  int64
 
-	st   session.Store
-	life *session.Life
+	st  session.Store
+	gen *session.Generation
 }
 
 // Create creates a file in dir, which is a directory in Services, Barriers or FlagReports.
@@ -81,11 +81,11 @@ func TryCreate(ctx context.Context, s *session.Session, dir string, value []byte
 		// It has no Guard, and the caller's rights may end with it.
 		s.AfterSweep(dir, func(ctx context.Context, st session.Store) error { return deleteOrphans(ctx, st, dir+"/*") })
 	}
-	life, err := s.Life(ctx)
+	life, err := s.Generation(ctx)
 	if err != nil {
 		return nil, err
 	}
-	f := &File{Path: dir + "/" + life.ID() + "-" + suffix(), st: s.Store(), life: life}
+	f := &File{Path: dir + "/" + life.ID() + "-" + suffix(), st: s.Store(), gen: life}
 	return f, f.create(ctx, value)
 }
 
@@ -96,14 +96,14 @@ func suffix() string {
 }
 
 func (f *File) create(ctx context.Context, value []byte) error {
-	sessionRev := f.life.Rev()
-	if err := f.life.Room(ctx); err != nil {
+	sessionRev := f.gen.Rev()
+	if err := f.gen.AwaitDiscardCapacity(ctx); err != nil {
 		return err
 	}
-	f.life.Attach(f.Path)
+	f.gen.Attach(f.Path)
 	for {
 		rev, err := f.st.Txn(ctx, client.Txn{
-			If: []client.Cond{client.Unchanged(f.life.Path(), sessionRev), client.Missing(f.Path)},
+			If: []client.Cond{client.Unchanged(f.gen.Path(), sessionRev), client.Missing(f.Path)},
 			Do: []client.Op{client.SetOp(f.Path, value)},
 		})
 		var mismatch *client.RevMismatchError
@@ -111,13 +111,13 @@ func (f *File) create(ctx context.Context, value []byte) error {
 		case err == nil:
 			f.Rev = rev
 			return nil
-		case errors.As(err, &mismatch) && mismatch.Path == f.life.Path() && mismatch.Rev != 0:
+		case errors.As(err, &mismatch) && mismatch.Path == f.gen.Path() && mismatch.Rev != 0:
 			sessionRev = mismatch.Rev // a heartbeat came in between
 			continue
-		case errors.As(err, &mismatch) && mismatch.Path == f.life.Path():
-			f.life.Poke()
+		case errors.As(err, &mismatch) && mismatch.Path == f.gen.Path():
+			f.gen.RequestHeartbeat()
 			select {
-			case <-f.life.Dead():
+			case <-f.gen.Dead():
 				return session.ErrLost
 			case <-ctx.Done():
 				return ctx.Err()
@@ -125,7 +125,7 @@ func (f *File) create(ctx context.Context, value []byte) error {
 		case errors.Is(err, client.ErrUnknownOutcome):
 			return f.resolve(ctx, err)
 		}
-		f.life.Detach(f.Path)
+		f.gen.Detach(f.Path)
 		return err
 	}
 }
@@ -133,7 +133,7 @@ func (f *File) create(ctx context.Context, value []byte) error {
 // resolve determines whether a request without a response has created the file. If
 // ctx is done first, the session continues in the background and deletes the file.
 func (f *File) resolve(ctx context.Context, unknown error) error {
-	err := f.life.Fence(ctx)
+	err := f.gen.Fence(ctx)
 	if err == nil { // a request that is still in transit will be rejected
 		var there client.File
 		there, err = f.st.Get(ctx, f.Path)
@@ -143,20 +143,20 @@ func (f *File) resolve(ctx context.Context, unknown error) error {
 		}
 	}
 	if errors.Is(err, client.ErrNotExist) {
-		f.life.Detach(f.Path)
+		f.gen.Detach(f.Path)
 		return unknown
 	}
 	if !errors.Is(err, session.ErrLost) {
-		f.life.Discard(f.Path, 0)
+		f.gen.Discard(f.Path, 0)
 	}
 	return err
 }
 
 // Lost returns a channel that is closed at the end of the file's session.
-func (f *File) Lost() <-chan struct{} { return f.life.Dead() }
+func (f *File) Lost() <-chan struct{} { return f.gen.Dead() }
 
-// Life returns the life of the session that owns the file.
-func (f *File) Life() *session.Life { return f.life }
+// Generation returns the life of the session that owns the file.
+func (f *File) Generation() *session.Generation { return f.gen }
 
 // Set replaces the file's value. Only the owner writes the file, so an unexpected
 // rev comes from an earlier Set that got no response. The error matches
@@ -188,15 +188,15 @@ func (f *File) Set(ctx context.Context, value []byte) error {
 func (f *File) Delete(ctx context.Context) error {
 	_, err := f.st.Txn(ctx, recipe.Delete(f.Path, f.Rev))
 	if err == nil || errors.Is(err, client.ErrRevMismatch) {
-		f.life.Detach(f.Path)
+		f.gen.Detach(f.Path)
 		return nil
 	}
-	f.life.Discard(f.Path, f.Rev)
+	f.gen.Discard(f.Path, f.Rev)
 	return fmt.Errorf("delete (retrying in the background): %w", err)
 }
 
 // Discard deletes the file in the background. rev is its current rev.
-func (f *File) Discard(rev int64) { f.life.Discard(f.Path, rev) }
+func (f *File) Discard(rev int64) { f.gen.Discard(f.Path, rev) }
 
 // SessionOf returns the session in a file's name. It returns "" for a file that was
 // created by hand, which is never deleted.

@@ -97,7 +97,7 @@ func TestUserFilesRemain(t *testing.T) {
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		NewGuard(c, func() string { return "" }, nil).Run(ctx, Services+"/x", nil)
+		NewReaper(c, func() string { return "" }, nil).Run(ctx, Services+"/x", nil)
 		if left := st.Files("/**"); len(left) != 3 {
 			t.Errorf("after a guard: %v", left)
 		}

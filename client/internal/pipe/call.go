@@ -46,12 +46,12 @@ type Call struct {
 	Deadline time.Time
 	// Delay is the time for which the node may hold the request on purpose.
 	Delay time.Duration
-	// Patience is the time after which a response that is due is late. Zero means never.
-	Patience time.Duration
+	// HedgeDelay is the time after which a response that is due is late. Zero means never.
+	HedgeDelay time.Duration
 	// Urgent marks a small request that a full or draining pipe accepts too.
 	Urgent bool
-	// Passive marks a request for which no response is ever due, so it causes no pings.
-	Passive bool
+	// NoPings marks a request for which no response is ever due, so it causes no pings.
+	NoPings bool
 	// ID is the id of a write. It is zero until an id is assigned.
 	ID WriteID
 	// msg is the encoded request without its WriteID. For Get and Set, it also
@@ -60,13 +60,13 @@ type Call struct {
 	msg, value []byte
 
 	// pipe: the pipe's mutex guards these fields while the call is registered.
-	tag   uint64
-	chunk uint64
-	size  int
-	alarm time.Time // when the call is late, and after that its deadline
-	head  []byte    // the header of the message that contained reply
-	reply []byte
-	done  chan Outcome // has room for Pending and the final outcome
+	tag     uint64
+	chunk   uint64
+	size    int
+	alarmAt time.Time // when the call is late, and after that its deadline
+	head    []byte    // the header of the message that contained reply
+	reply   []byte
+	done    chan Outcome // has room for Pending and the final outcome
 	// Timeline is the timeline of the node that responded.
 	Timeline Timeline
 	// Cause is the reason for Unsent, Broken and NotQueued.
@@ -81,7 +81,7 @@ type WriteID struct{ Client, Seq, Ack uint64 }
 // data. k must not be registered with a pipe.
 func (k *Call) Reset() {
 	msg := k.msg[:0]
-	if cap(msg) > keepBuffer {
+	if cap(msg) > maxKeptBuffer {
 		msg = nil
 	}
 	*k = Call{msg: msg, done: k.done}
@@ -92,7 +92,7 @@ func (k *Call) Reset() {
 func (k *Call) Copy() *Call {
 	return &Call{
 		Verb: k.Verb, Path: k.Path, Local: k.Local, Deadline: k.Deadline, Delay: k.Delay,
-		Urgent: k.Urgent, Passive: k.Passive, ID: k.ID, msg: k.msg, value: k.value,
+		Urgent: k.Urgent, NoPings: k.NoPings, ID: k.ID, msg: k.msg, value: k.value,
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 // Conn is a connection with the monitor of its streams.
 type Conn struct {
 	*grpc.ClientConn
-	Monitor
+	SilenceMonitor
 	// raw is the latest network connection. It is nil if it is not measured.
 	raw atomic.Pointer[transfer.Conn]
 }
@@ -23,7 +23,7 @@ type Conn struct {
 // Measure returns credentials that report downloads to c's monitor. Unlike a dialer,
 // which many callers replace, credentials see every connection.
 func (c *Conn) Measure(creds credentials.TransportCredentials) credentials.TransportCredentials {
-	return measured{creds, c}
+	return progressCredentials{creds, c}
 }
 
 // Close closes c within closeGrace. gRPC alone would wait for seconds to send its last
@@ -36,20 +36,20 @@ func (c *Conn) Close() error {
 	return c.ClientConn.Close()
 }
 
-type measured struct {
+type progressCredentials struct {
 	credentials.TransportCredentials
 	conn *Conn
 }
 
 // ClientHandshake implements credentials.TransportCredentials.
-func (m measured) ClientHandshake(ctx context.Context, host string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (c progressCredentials) ClientHandshake(ctx context.Context, host string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn := transfer.NewConn(raw)
-	conn.OnProgress(m.conn.Progress)
-	m.conn.raw.Store(conn)
-	return m.TransportCredentials.ClientHandshake(ctx, host, conn)
+	conn.OnProgress(c.conn.Progress)
+	c.conn.raw.Store(conn)
+	return c.TransportCredentials.ClientHandshake(ctx, host, conn)
 }
 
 // Clone implements credentials.TransportCredentials.
-func (m measured) Clone() credentials.TransportCredentials {
-	return m.conn.Measure(m.TransportCredentials.Clone())
+func (c progressCredentials) Clone() credentials.TransportCredentials {
+	return c.conn.Measure(c.TransportCredentials.Clone())
 }

@@ -167,15 +167,15 @@ type reply struct {
 	body []byte
 }
 
-// batch is a decoded DoResponse.
-type batch struct {
+// responseBatch is a decoded DoResponse.
+type responseBatch struct {
 	header    []byte
 	replies   []reply
 	goingAway bool
 }
 
 // parse decodes a DoResponse into d and reuses d's memory.
-func (d *batch) parse(b []byte) error {
+func (d *responseBatch) parse(b []byte) error {
 	d.header = nil
 	d.replies = d.replies[:0]
 	d.goingAway = false

@@ -30,7 +30,7 @@ func BenchmarkFrame(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		var d batch
+		var d responseBatch
 		b.SetBytes(int64(len(data)))
 		b.ReportAllocs()
 		for b.Loop() {

@@ -96,7 +96,7 @@ func TestResponseFrames(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var d batch
+	var d responseBatch
 	if err := d.parse(b); err != nil {
 		t.Fatal(err)
 	}
@@ -132,7 +132,7 @@ func FuzzParse(f *testing.F) {
 	f.Add(b[:len(b)-3])
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var d batch
+		var d responseBatch
 		err := d.parse(b)
 		var twin doozerpb.DoResponse
 		if proto.Unmarshal(b, &twin) != nil {

@@ -18,8 +18,8 @@ const (
 	// gatherTries limits how often in a row the sender of a DoRequest yields to
 	// callers without getting a new request.
 	gatherTries = 4
-	// keepBuffer is the maximum size of a buffer that is kept for the next call.
-	keepBuffer = 64 << 10
+	// maxKeptBuffer is the maximum size of a buffer that is kept for the next call.
+	maxKeptBuffer = 64 << 10
 
 	// closeGrace limits the orderly shutdown of a connection.
 	closeGrace = 20 * time.Millisecond

@@ -37,7 +37,7 @@ type Pipe struct {
 	stream grpc.ClientStream
 	cancel context.CancelFunc
 	// monitored is the stream at the monitor of its connection.
-	monitored *Stream
+	monitored *MonitoredStream
 	// OnHeader is called with the header of each message before the responses of
 	// that message are delivered. If it returns an error, the pipe closes.
 	OnHeader func(*doozerpb.Header) error
@@ -61,33 +61,33 @@ type Pipe struct {
 	wake sync.Cond
 	// out is the queue of chunks to send. sentChunks counts the chunks that send
 	// has removed from it.
-	out        []chunk
+	out        []requestChunk
 	sentChunks uint64
 	// slots holds the pending calls. The low bits of a tag are the call's slot. The
 	// other bits make the tag unique, so that a late response can't reach another
 	// call.
-	slots   []*Call
-	free    []uint32
-	serial  uint64
-	pending int
-	passive int // the pending calls that are Passive
-	bytes   int
+	slots          []*Call
+	free           []uint32
+	serial         uint64
+	pending        int
+	pendingNoPings int // the pending calls that are Passive
+	bytes          int
 	// completed counts the responses since send last removed a chunk.
 	completed int
 	// waiting counts the callers that wait for a slot. room holds a token when a
 	// slot may be free.
-	waiting int
-	room    chan struct{}
+	waiting   int
+	slotFreed chan struct{}
 	// expiry runs expire at expiresAt, so that calls need no timers. expiresAt is zero
 	// if it is stopped.
 	expiry    *time.Timer
 	expiresAt time.Time
-	// dead is the reason that the pipe closed, or nil while it is open.
-	dead error
+	// closeErr is the reason that the pipe closed, or nil while it is open.
+	closeErr error
 }
 
-// chunk is an encoded DoRequest that can still grow.
-type chunk struct {
+// requestChunk is an encoded DoRequest that can still grow.
+type requestChunk struct {
 	buf   *[]byte
 	calls int
 }
@@ -113,7 +113,7 @@ func Open(ctx, life context.Context, conn *grpc.ClientConn) (*Pipe, error) {
 func newPipe(stream grpc.ClientStream, cancel context.CancelFunc) *Pipe {
 	p := &Pipe{
 		stream: stream, cancel: cancel,
-		gone: make(chan struct{}), room: make(chan struct{}, 1),
+		gone: make(chan struct{}), slotFreed: make(chan struct{}, 1),
 	}
 	p.expiry = time.AfterFunc(math.MaxInt64, p.expire)
 	p.wake.L = &p.mu
@@ -121,7 +121,7 @@ func newPipe(stream grpc.ClientStream, cancel context.CancelFunc) *Pipe {
 }
 
 // Run starts the pipe's goroutines and adds them to wg. m monitors the pipe.
-func (p *Pipe) Run(wg *sync.WaitGroup, m *Monitor) {
+func (p *Pipe) Run(wg *sync.WaitGroup, m *SilenceMonitor) {
 	p.mu.Lock() // m may close the pipe at once
 	defer p.mu.Unlock()
 	p.monitored = m.Add(p.ping, p.Close)
@@ -144,13 +144,13 @@ func (p *Pipe) Timeline() Timeline { return Timeline(p.timeline.Load()) }
 func (p *Pipe) RoundTrip(ctx context.Context, k *Call, now time.Time) Outcome {
 	p.mu.Lock()
 	for p.accepts(k) && p.full(k) {
-		if !p.waitRoom(ctx, k) {
+		if !p.waitForSlot(ctx, k) {
 			return NotQueued
 		}
 		now = time.Now()
 	}
 	if !p.accepts(k) {
-		k.Cause = p.dead
+		k.Cause = p.closeErr
 		p.mu.Unlock()
 		return Unsent
 	}
@@ -198,7 +198,7 @@ func (p *Pipe) Withdraw(k *Call) Outcome {
 }
 
 // accepts reports whether p still takes calls like k. The caller holds p.mu.
-func (p *Pipe) accepts(k *Call) bool { return p.Usable() || k.Urgent && p.dead == nil }
+func (p *Pipe) accepts(k *Call) bool { return p.Usable() || k.Urgent && p.closeErr == nil }
 
 // full reports whether k must wait for other calls to complete. The caller holds p.mu.
 func (p *Pipe) full(k *Call) bool {
@@ -218,7 +218,7 @@ func (p *Pipe) enqueue(k *Call, now time.Time) {
 	p.add(k, now)
 	n := len(p.out)
 	if n == 0 || p.out[n-1].calls >= batchCalls || len(*p.out[n-1].buf)+k.size > batchBytes {
-		p.out = append(p.out, chunk{buf: buffers.Get(k.size)})
+		p.out = append(p.out, requestChunk{buf: buffers.Get(k.size)})
 		n++
 	}
 	c := &p.out[n-1]
@@ -226,20 +226,20 @@ func (p *Pipe) enqueue(k *Call, now time.Time) {
 	c.calls++
 	k.chunk = p.sentChunks + uint64(n-1)
 	if p.waiting > 0 && p.pending < maxCalls {
-		sleep.Wake(p.room)
+		sleep.Wake(p.slotFreed)
 	}
 }
 
-// waitRoom releases p.mu and waits until a call completes. It returns true with p.mu
+// waitForSlot releases p.mu and waits until a call completes. It returns true with p.mu
 // held again, or false if k can't wait any longer.
-func (p *Pipe) waitRoom(ctx context.Context, k *Call) bool {
+func (p *Pipe) waitForSlot(ctx context.Context, k *Call) bool {
 	p.waiting++
 	p.mu.Unlock()
 	left := time.NewTimer(time.Until(k.Deadline))
 	defer left.Stop()
 	ok := true
 	select {
-	case <-p.room:
+	case <-p.slotFreed:
 	case <-p.gone:
 	case <-ctx.Done():
 		ok = false
@@ -251,7 +251,7 @@ func (p *Pipe) waitRoom(ctx context.Context, k *Call) bool {
 	if !ok {
 		k.Cause = errFull
 		if p.waiting > 0 {
-			sleep.Wake(p.room) // pass on the token that this caller may have missed
+			sleep.Wake(p.slotFreed) // pass on the token that this caller may have missed
 		}
 		p.mu.Unlock()
 	}
@@ -269,16 +269,16 @@ func (p *Pipe) add(k *Call, now time.Time) {
 	p.serial++
 	k.tag = p.serial*maxSlots | uint64(slot)
 	p.slots[slot] = k
-	if k.Passive {
-		p.passive++
+	if k.NoPings {
+		p.pendingNoPings++
 	} else {
 		p.monitored.Expect(k.Due(now))
 	}
-	k.alarm = k.Deadline
-	if late := k.Due(now).Add(k.Patience); k.Patience > 0 && late.Before(k.Deadline) {
-		k.alarm = late
+	k.alarmAt = k.Deadline
+	if late := k.Due(now).Add(k.HedgeDelay); k.HedgeDelay > 0 && late.Before(k.Deadline) {
+		k.alarmAt = late
 	}
-	p.expireAt(k.alarm)
+	p.expireAt(k.alarmAt)
 	p.pending++
 	p.bytes += k.size
 }
@@ -293,12 +293,12 @@ func (p *Pipe) remove(k *Call) bool {
 	p.slots[slot] = nil
 	p.free = append(p.free, uint32(slot))
 	p.pending--
-	if k.Passive {
-		p.passive--
+	if k.NoPings {
+		p.pendingNoPings--
 	}
 	p.bytes -= k.size
 	if p.waiting > 0 {
-		sleep.Wake(p.room)
+		sleep.Wake(p.slotFreed)
 	}
 	if p.pending == 0 && !p.Usable() {
 		p.closeLocked(ErrDrained)
@@ -312,17 +312,17 @@ func (p *Pipe) remove(k *Call) bool {
 func (p *Pipe) send() {
 	for {
 		p.mu.Lock()
-		for len(p.out) == 0 && p.dead == nil {
+		for len(p.out) == 0 && p.closeErr == nil {
 			p.wake.Wait()
 		}
 		p.gather()
-		if p.dead != nil {
+		if p.closeErr != nil {
 			p.mu.Unlock()
 			return
 		}
 		c := p.out[0]
 		n := copy(p.out, p.out[1:])
-		p.out[n] = chunk{}
+		p.out[n] = requestChunk{}
 		p.out = p.out[:n]
 		p.sentChunks++
 		p.completed = 0
@@ -354,7 +354,7 @@ func (p *Pipe) gather() {
 // receive delivers responses to callers until the stream fails.
 func (p *Pipe) receive() {
 	var in inFrame
-	var b batch
+	var b responseBatch
 	var calls []*Call
 	for {
 		err := p.stream.RecvMsg(&in)
@@ -376,7 +376,7 @@ func (p *Pipe) receive() {
 }
 
 // deliver hands the replies of b to their calls. It uses calls as scratch space.
-func (p *Pipe) deliver(b *batch, calls []*Call) []*Call {
+func (p *Pipe) deliver(b *responseBatch, calls []*Call) []*Call {
 	p.mu.Lock()
 	for _, r := range b.replies {
 		slot := r.tag % maxSlots
@@ -399,7 +399,7 @@ func (p *Pipe) deliver(b *batch, calls []*Call) []*Call {
 	} else {
 		p.monitored.Responded()
 	}
-	if p.pending > p.passive {
+	if p.pending > p.pendingNoPings {
 		p.monitored.Expect(time.Now())
 	}
 	p.mu.Unlock()
@@ -443,12 +443,12 @@ func (p *Pipe) expire() {
 			p.remove(k)
 			k.Cause = nil
 			k.done <- Expired
-		case !k.alarm.After(now):
-			k.alarm = k.Deadline
+		case !k.alarmAt.After(now):
+			k.alarmAt = k.Deadline
 			k.done <- Pending
 			fallthrough
 		default:
-			p.expireAt(k.alarm)
+			p.expireAt(k.alarmAt)
 		}
 	}
 }
@@ -474,11 +474,11 @@ func (p *Pipe) Close(cause error) {
 // closeLocked is Close with p.mu held. A call is unsent if its chunk was never
 // removed from the queue, since the node can't have received it.
 func (p *Pipe) closeLocked(cause error) {
-	if p.dead != nil {
+	if p.closeErr != nil {
 		return
 	}
 	p.OnClose(cause)
-	p.dead = cause
+	p.closeErr = cause
 	p.closing.Store(true)
 	p.out = nil
 	for _, k := range p.slots {
@@ -495,7 +495,7 @@ func (p *Pipe) closeLocked(cause error) {
 	p.slots = nil
 	p.free = nil
 	p.pending = 0
-	p.passive = 0
+	p.pendingNoPings = 0
 	p.expiry.Stop()
 	p.monitored.Remove()
 	close(p.gone)
@@ -505,7 +505,7 @@ func (p *Pipe) closeLocked(cause error) {
 
 // ping requests the node's identity, after all queued requests. No call has its tag.
 func (p *Pipe) ping() {
-	c := chunk{buf: buffers.Get(smallBuffer)}
+	c := requestChunk{buf: buffers.Get(smallBuffer)}
 	*c.buf = appendRequest(*c.buf, &Call{Verb: VerbSelf}, pingTag, 0)
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -76,7 +76,7 @@ func withPipe(t *testing.T, fn func(t *testing.T, p *Pipe, s *fakeStream)) {
 		p.OnClose = func(error) {}
 		p.OnGoingAway = func() {}
 		// As in a client that knows no other node.
-		m := new(Monitor)
+		m := new(SilenceMonitor)
 		m.OnSilent = func(waited time.Duration) {
 			final := waited >= CloseAfter
 			if final {
@@ -268,8 +268,8 @@ func TestDrain(t *testing.T) {
 			t.Errorf("the last call returned %d", got)
 		}
 		<-p.gone
-		if !errors.Is(p.dead, ErrDrained) {
-			t.Errorf("the pipe closed because of %v", p.dead)
+		if !errors.Is(p.closeErr, ErrDrained) {
+			t.Errorf("the pipe closed because of %v", p.closeErr)
 		}
 	})
 }
@@ -352,8 +352,8 @@ func TestDelayedCall(t *testing.T) {
 						t.Errorf("%v after the call was due: %v", d, ping)
 					}
 					<-p.gone // even if the call has expired meanwhile
-					if d := time.Since(begin) - tt.due; d != pingAfter+CloseAfter || !errors.Is(p.dead, ErrSilent) {
-						t.Errorf("%v after the call was due, the pipe closed: %v", d, p.dead)
+					if d := time.Since(begin) - tt.due; d != pingAfter+CloseAfter || !errors.Is(p.closeErr, ErrSilent) {
+						t.Errorf("%v after the call was due, the pipe closed: %v", d, p.closeErr)
 					}
 				})
 			})
@@ -386,8 +386,8 @@ func TestSilence(t *testing.T) {
 					}
 				}
 				got := <-a
-				if d := time.Since(begin); got != Broken || d >= MaxSilence || !errors.Is(p.dead, ErrSilent) {
-					t.Errorf("after %v the call returned %d: %v", d, got, p.dead)
+				if d := time.Since(begin); got != Broken || d >= MaxSilence || !errors.Is(p.closeErr, ErrSilent) {
+					t.Errorf("after %v the call returned %d: %v", d, got, p.closeErr)
 				}
 			})
 		})
@@ -400,8 +400,8 @@ func TestGarbageEndsThePipe(t *testing.T) {
 		p.OnHeader = func(*doozerpb.Header) error { return errForeign }
 		a := start(t.Context(), p, 0, time.Minute)
 		s.respond(s.receive(1)...)
-		if got := <-a; got != Broken || !errors.Is(p.dead, errForeign) {
-			t.Errorf("the call returned %d: %v", got, p.dead)
+		if got := <-a; got != Broken || !errors.Is(p.closeErr, errForeign) {
+			t.Errorf("the call returned %d: %v", got, p.closeErr)
 		}
 	})
 }
@@ -409,8 +409,8 @@ func TestGarbageEndsThePipe(t *testing.T) {
 func TestLateCall(t *testing.T) {
 	withPipe(t, func(t *testing.T, p *Pipe, s *fakeStream) {
 		began := time.Now()
-		k := &Call{Verb: VerbNop, Delay: time.Second, Patience: 300 * time.Millisecond, Deadline: began.Add(time.Minute)}
-		if out := p.RoundTrip(t.Context(), k, began); out != Pending || time.Since(began) != k.Delay+k.Patience {
+		k := &Call{Verb: VerbNop, Delay: time.Second, HedgeDelay: 300 * time.Millisecond, Deadline: began.Add(time.Minute)}
+		if out := p.RoundTrip(t.Context(), k, began); out != Pending || time.Since(began) != k.Delay+k.HedgeDelay {
 			t.Fatalf("RoundTrip = %d after %v, want Pending after the delay and the patience", out, time.Since(began))
 		}
 		s.respond(s.receive(1)...)
@@ -418,7 +418,7 @@ func TestLateCall(t *testing.T) {
 			t.Errorf("the late call ends with %d, want Replied", out)
 		}
 
-		short := &Call{Verb: VerbNop, Patience: time.Second, Deadline: time.Now().Add(100 * time.Millisecond)}
+		short := &Call{Verb: VerbNop, HedgeDelay: time.Second, Deadline: time.Now().Add(100 * time.Millisecond)}
 		if out := p.RoundTrip(t.Context(), short, time.Now()); out != Expired || !time.Now().Equal(short.Deadline) {
 			t.Errorf("RoundTrip = %d, %v after the deadline, want Expired at once", out, time.Since(short.Deadline))
 		}
@@ -428,7 +428,7 @@ func TestLateCall(t *testing.T) {
 		if !p.Offer(k, time.Now()) {
 			t.Fatal("Offer = false, want true")
 		}
-		synctest.Sleep(k.Patience)
+		synctest.Sleep(k.HedgeDelay)
 		if out := p.Withdraw(k); out != Canceled || len(k.Done()) != 0 {
 			t.Errorf("Withdraw = %d and leaves %d outcomes, want Canceled and none", out, len(k.Done()))
 		}

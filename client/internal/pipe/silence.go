@@ -35,7 +35,7 @@ const (
 	maxPause    = 3 * time.Second
 )
 
-// Monitor detects that the node at the other end of a connection is silent. The streams
+// SilenceMonitor detects that the node at the other end of a connection is silent. The streams
 // of calls and watches report when their next message is due. It pings a stream that is
 // overdue by pingAfter, and times the ping. So the time before the ping, during which
 // this process may have been suspended, never counts against the node. If the monitor
@@ -46,23 +46,23 @@ const (
 // transfer may take.
 //
 // Set OnSilent before use. A Monitor is safe for concurrent use.
-type Monitor struct {
+type SilenceMonitor struct {
 	// OnSilent is called when a stream's ping has been unanswered for silentAfter, for
 	// CloseAfter, and whenever that time has doubled. It gets the result of Silence. When
 	// the silence ends, it is called with zero. Locks are held then, and it must not block.
 	OnSilent func(waited time.Duration)
 
 	mu      sync.Mutex // acquired after the mutex of a stream
-	streams map[*Stream]struct{}
+	streams map[*MonitoredStream]struct{}
 	timer   *time.Timer // runs check
 	next    time.Time   // when timer fires; zero if it doesn't
-	// moving is the time until which transfers count as making progress.
-	moving time.Time
+	// movingUntil is the time until which transfers count as making progress.
+	movingUntil time.Time
 }
 
-// Stream is a monitored stream.
-type Stream struct {
-	m     *Monitor
+// MonitoredStream is a monitored stream.
+type MonitoredStream struct {
+	m     *SilenceMonitor
 	ping  func()
 	close func(cause error)
 	// Guarded by m.mu. due is zero if no message is due. pinged is the time of the
@@ -77,34 +77,34 @@ type Stream struct {
 
 // Add starts to monitor a stream. ping must not block, and its response must lead to a
 // call of Responded.
-func (m *Monitor) Add(ping func(), close func(cause error)) *Stream {
+func (m *SilenceMonitor) Add(ping func(), close func(cause error)) *MonitoredStream {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.streams == nil {
-		m.streams = map[*Stream]struct{}{}
+		m.streams = map[*MonitoredStream]struct{}{}
 		m.timer = time.AfterFunc(0, m.check)
 	}
-	s := &Stream{m: m, ping: ping, close: close}
+	s := &MonitoredStream{m: m, ping: ping, close: close}
 	m.streams[s] = struct{}{}
 	return s
 }
 
 // Streams returns the number of monitored streams.
-func (m *Monitor) Streams() int {
+func (m *SilenceMonitor) Streams() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.streams)
 }
 
 // Remove stops monitoring s.
-func (s *Stream) Remove() {
+func (s *MonitoredStream) Remove() {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
 	delete(s.m.streams, s)
 }
 
 // Expect records that a message is due at the given time, unless one is due earlier.
-func (s *Stream) Expect(due time.Time) {
+func (s *MonitoredStream) Expect(due time.Time) {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
 	if s.due.IsZero() || due.Before(s.due) {
@@ -114,7 +114,7 @@ func (s *Stream) Expect(due time.Time) {
 }
 
 // Responded records that no message is due until the next call of Expect.
-func (s *Stream) Responded() {
+func (s *MonitoredStream) Responded() {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
 	s.due, s.pinged = time.Time{}, time.Time{}
@@ -122,7 +122,7 @@ func (s *Stream) Responded() {
 }
 
 // endSilence records a sign of life. The caller holds s.m.mu.
-func (s *Stream) endSilence() {
+func (s *MonitoredStream) endSilence() {
 	if s.silence > 0 {
 		s.m.OnSilent(0)
 	}
@@ -130,7 +130,7 @@ func (s *Stream) endSilence() {
 }
 
 // Progress records that a transfer on the connection has made progress.
-func (m *Monitor) Progress() {
+func (m *SilenceMonitor) Progress() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := time.Now()
@@ -141,31 +141,31 @@ func (m *Monitor) Progress() {
 		}
 		s.endSilence()
 	}
-	if until := now.Add(min(pause, maxPause)); until.After(m.moving) {
-		m.moving = until
+	if until := now.Add(min(pause, maxPause)); until.After(m.movingUntil) {
+		m.movingUntil = until
 	}
 	if !m.next.IsZero() { // after a long silence, the next check is far away
-		m.checkAt(m.moving.Add(pingAfter + silentAfter))
+		m.checkAt(m.movingUntil.Add(pingAfter + silentAfter))
 	}
 }
 
 // ProgressedSince reports whether a transfer has made progress after t, or may only have
 // paused then.
-func (m *Monitor) ProgressedSince(t time.Time) bool {
+func (m *SilenceMonitor) ProgressedSince(t time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.moving.After(t)
+	return m.movingUntil.After(t)
 }
 
 // waited returns the age of the unanswered ping. After progress, the ping counts as
 // sent when a new one would be, so the age can be negative. The caller holds s.m.mu.
-func (s *Stream) waited(now time.Time) time.Duration {
-	return min(now.Sub(s.pinged), now.Sub(s.m.moving)-pingAfter)
+func (s *MonitoredStream) waited(now time.Time) time.Duration {
+	return min(now.Sub(s.pinged), now.Sub(s.m.movingUntil)-pingAfter)
 }
 
 // nextReport returns the age of the ping at which OnSilent is called next. The caller
 // holds s.m.mu.
-func (s *Stream) nextReport() time.Duration {
+func (s *MonitoredStream) nextReport() time.Duration {
 	switch {
 	case s.silence == 0:
 		return silentAfter
@@ -177,7 +177,7 @@ func (s *Stream) nextReport() time.Duration {
 
 // Silence returns the longest age of a ping that OnSilent has reported, or zero if the
 // node is not silent.
-func (m *Monitor) Silence() time.Duration {
+func (m *SilenceMonitor) Silence() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var longest time.Duration
@@ -188,7 +188,7 @@ func (m *Monitor) Silence() time.Duration {
 }
 
 // CloseStreams closes all streams, which must then call Remove.
-func (m *Monitor) CloseStreams(cause error) {
+func (m *SilenceMonitor) CloseStreams(cause error) {
 	m.mu.Lock()
 	streams := maps.Clone(m.streams)
 	m.mu.Unlock()
@@ -198,7 +198,7 @@ func (m *Monitor) CloseStreams(cause error) {
 }
 
 // checkAt makes check run at t or earlier. The caller holds m.mu.
-func (m *Monitor) checkAt(t time.Time) {
+func (m *SilenceMonitor) checkAt(t time.Time) {
 	if m.next.IsZero() || t.Before(m.next) {
 		m.next = t
 		m.timer.Reset(time.Until(t))
@@ -206,7 +206,7 @@ func (m *Monitor) checkAt(t time.Time) {
 }
 
 // check takes the steps that are due, and sets the timer for the next one.
-func (m *Monitor) check() {
+func (m *SilenceMonitor) check() {
 	runtime.Gosched() // waits for a processor, like the goroutine that reads a response
 	var pings []func()
 	isSilent := false

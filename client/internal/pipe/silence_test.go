@@ -10,7 +10,7 @@ import (
 )
 
 // starve keeps m's timer from running for d.
-func starve(m *Monitor, d time.Duration) {
+func starve(m *SilenceMonitor, d time.Duration) {
 	m.timer.Stop()
 	time.Sleep(d)
 	m.check()
@@ -20,32 +20,32 @@ func TestMonitor(t *testing.T) {
 	const ms = time.Millisecond
 	for _, tt := range []struct {
 		name string
-		run  func(m *Monitor, a, b *Stream)
+		run  func(m *SilenceMonitor, a, b *MonitoredStream)
 		want []string
 	}{
-		{"silent", func(m *Monitor, a, b *Stream) { a.Expect(time.Now()) }, []string{"400ms ping a", "800ms silent", "1.9s final"}},
-		{"later calls", func(m *Monitor, a, b *Stream) {
+		{"silent", func(m *SilenceMonitor, a, b *MonitoredStream) { a.Expect(time.Now()) }, []string{"400ms ping a", "800ms silent", "1.9s final"}},
+		{"later calls", func(m *SilenceMonitor, a, b *MonitoredStream) {
 			for range 6 {
 				a.Expect(time.Now())
 				time.Sleep(300 * ms)
 			}
 		}, []string{"400ms ping a", "800ms silent", "1.9s final"}},
-		{"in time", func(m *Monitor, a, b *Stream) {
+		{"in time", func(m *SilenceMonitor, a, b *MonitoredStream) {
 			a.Expect(time.Now().Add(time.Second))
 			time.Sleep(1399 * ms)
 			a.Responded()
 		}, nil},
-		{"late", func(m *Monitor, a, b *Stream) {
+		{"late", func(m *SilenceMonitor, a, b *MonitoredStream) {
 			a.Expect(time.Now())
 			time.Sleep(1899 * ms)
 			a.Responded()
 		}, []string{"400ms ping a", "800ms silent", "1.899s alive"}},
-		{"progress ends a silence", func(m *Monitor, a, b *Stream) {
+		{"progress ends a silence", func(m *SilenceMonitor, a, b *MonitoredStream) {
 			a.Expect(time.Now())
 			time.Sleep(900 * ms)
 			m.Progress()
 		}, []string{"400ms ping a", "800ms silent", "900ms alive", "3.7s silent", "4.8s final"}},
-		{"progress after a long silence", func(m *Monitor, a, b *Stream) {
+		{"progress after a long silence", func(m *SilenceMonitor, a, b *MonitoredStream) {
 			a.Expect(time.Now())
 			time.Sleep(1000 * ms)
 			m.mu.Lock()
@@ -54,33 +54,33 @@ func TestMonitor(t *testing.T) {
 			m.mu.Unlock()
 			m.Progress()
 		}, []string{"400ms ping a", "800ms silent", "1s alive", "4.2s silent", "5.3s final"}},
-		{"one stream does not speak for another", func(m *Monitor, a, b *Stream) {
+		{"one stream does not speak for another", func(m *SilenceMonitor, a, b *MonitoredStream) {
 			b.Expect(time.Now().Add(time.Hour))
 			a.Expect(time.Now())
 			time.Sleep(500 * ms)
 			b.Responded()
 		}, []string{"400ms ping a", "800ms silent", "1.9s final"}},
-		{"a stream that falls silent later delays no report", func(m *Monitor, a, b *Stream) {
+		{"a stream that falls silent later delays no report", func(m *SilenceMonitor, a, b *MonitoredStream) {
 			a.Expect(time.Now())
 			b.Expect(time.Now().Add(1000 * ms))
 		}, []string{"400ms ping a", "800ms silent", "1.4s ping b", "1.8s silent", "1.9s final"}},
-		{"it does not hide the longer silence", func(m *Monitor, a, b *Stream) {
+		{"it does not hide the longer silence", func(m *SilenceMonitor, a, b *MonitoredStream) {
 			a.Expect(time.Now())
 			b.Expect(time.Now().Add(1100 * ms))
 		}, []string{"400ms ping a", "800ms silent", "1.5s ping b", "1.9s final"}},
-		{"a long transfer may pause", func(m *Monitor, a, b *Stream) {
+		{"a long transfer may pause", func(m *SilenceMonitor, a, b *MonitoredStream) {
 			a.Expect(time.Now())
 			for range 10 {
 				time.Sleep(700 * ms)
 				m.Progress()
 			}
 		}, []string{"400ms ping a", "10.8s silent", "11.9s final"}},
-		{"a short transfer may pause briefly", func(m *Monitor, a, b *Stream) {
+		{"a short transfer may pause briefly", func(m *SilenceMonitor, a, b *MonitoredStream) {
 			a.Expect(time.Now())
 			time.Sleep(700 * ms)
 			m.Progress()
 		}, []string{"400ms ping a", "2.7s silent", "3.8s final"}},
-		{"the traffic of a busy client may not pause", func(m *Monitor, a, b *Stream) {
+		{"the traffic of a busy client may not pause", func(m *SilenceMonitor, a, b *MonitoredStream) {
 			for range 70 {
 				time.Sleep(100 * ms)
 				a.Responded()
@@ -88,8 +88,8 @@ func TestMonitor(t *testing.T) {
 				m.Progress()
 			}
 		}, []string{"7.4s ping a", "7.8s silent", "8.9s final"}},
-		{"after a suspension", func(m *Monitor, a, b *Stream) { b.Expect(time.Now().Add(-time.Hour)) }, []string{"0s ping b", "400ms silent", "1.5s final"}},
-		{"short of processor time", func(m *Monitor, a, b *Stream) {
+		{"after a suspension", func(m *SilenceMonitor, a, b *MonitoredStream) { b.Expect(time.Now().Add(-time.Hour)) }, []string{"0s ping b", "400ms silent", "1.5s final"}},
+		{"short of processor time", func(m *SilenceMonitor, a, b *MonitoredStream) {
 			for range 2 {
 				a.Expect(time.Now())
 				time.Sleep(500 * ms)
@@ -98,18 +98,18 @@ func TestMonitor(t *testing.T) {
 				a.Responded()
 			}
 		}, []string{"400ms ping a", "3.7s ping a"}},
-		{"a little short", func(m *Monitor, a, b *Stream) {
+		{"a little short", func(m *SilenceMonitor, a, b *MonitoredStream) {
 			a.Expect(time.Now())
 			time.Sleep(500 * ms)
 			starve(m, 400*ms)
 		}, []string{"400ms ping a", "1s silent", "2.1s final"}},
-		{"always short", func(m *Monitor, a, b *Stream) {
+		{"always short", func(m *SilenceMonitor, a, b *MonitoredStream) {
 			a.Expect(time.Now())
 			time.Sleep(500 * ms)
 			starve(m, time.Second)
 			starve(m, time.Second)
 		}, []string{"400ms ping a", "2.5s silent", "3s final"}},
-		{"removed", func(m *Monitor, a, b *Stream) {
+		{"removed", func(m *SilenceMonitor, a, b *MonitoredStream) {
 			a.Expect(time.Now())
 			a.Remove()
 		}, nil},
@@ -124,7 +124,7 @@ func TestMonitor(t *testing.T) {
 					defer mu.Unlock()
 					got = append(got, fmt.Sprint(time.Since(start), " ", what))
 				}
-				m := new(Monitor)
+				m := new(SilenceMonitor)
 				m.OnSilent = func(waited time.Duration) {
 					if waited == 0 {
 						note("alive")
@@ -139,7 +139,7 @@ func TestMonitor(t *testing.T) {
 						m.CloseStreams(ErrSilent)
 					}
 				}
-				add := func(name string) (s *Stream) {
+				add := func(name string) (s *MonitoredStream) {
 					s = m.Add(func() { note("ping " + name) }, func(error) { s.Remove() })
 					return s
 				}

@@ -73,7 +73,7 @@ func (c *Cluster) record(h *doozerpb.Header) (restored bool, err error) {
 	}
 	switch {
 	case len(id) == 0 && c.Pinned:
-		return false, fmt.Errorf("%w: node %d %w, want %x", ErrWrongCluster, h.GetNode(), errEmpty, c.id)
+		return false, fmt.Errorf("%w: node %d %w, want %x", ErrWrongCluster, h.GetNode(), errEmptyNode, c.id)
 	case len(id) == 0: // the cluster is being founded
 	case !bytes.Equal(id, c.id):
 		return false, fmt.Errorf("%w: node %d belongs to cluster %x, not %x", ErrWrongCluster, h.GetNode(), id, c.id)
@@ -93,8 +93,8 @@ func (c *Cluster) forget() {
 	c.id, c.timeline = nil, 0
 }
 
-// errClusters means that the target names several clusters.
-var errClusters = fmt.Errorf("%w: the addresses belong to different clusters", ErrWrongCluster)
+// errMixedClusters means that the target names several clusters.
+var errMixedClusters = fmt.Errorf("%w: the addresses belong to different clusters", ErrWrongCluster)
 
 // checkTarget returns an error if the target names nodes of several clusters. l is
 // the link to the first node that responded. Which node that is depends on chance,
@@ -142,5 +142,5 @@ func (r *Router) checkTarget(l *Link) error {
 	}
 	r.Cluster.forget()
 	return fmt.Errorf("%w: %s belongs to %x%s; remove the addresses of the other cluster, or specify yours: doozer:?ca=HOST:PORT&cluster=ID",
-		errClusters, l.Node.Addr, own, list)
+		errMixedClusters, l.Node.Addr, own, list)
 }

@@ -56,9 +56,9 @@ func TestStreamText(t *testing.T) {
 			if tt.tls {
 				creds = credentials.NewTLS(&tls.Config{})
 			}
-			nodes := newNodes(Target{}, creds, []grpc.DialOption{grpc.WithContextDialer(dial)})
+			nodes := newNodeTable(Target{}, creds, []grpc.DialOption{grpc.WithContextDialer(dial)})
 			_, err := nodes.Status(t.Context(), addr, &doozerpb.StatusRequest{})
-			if got := StreamText(err); !strings.HasPrefix(got, tt.want) || Denied(err) {
+			if got := StreamText(err); !strings.HasPrefix(got, tt.want) || IsDenied(err) {
 				t.Errorf("StreamText(%v) = %q, want %q at its start, and no denial", err, got, tt.want)
 			}
 		})

@@ -32,59 +32,59 @@ func (r *Router) RoundTrip(ctx context.Context, l *Link, k *pipe.Call, now time.
 	r.noteCall(ctx, k.Deadline.Sub(now), now)
 	due := k.Due(now)
 	patience := min(lateAfter, k.Deadline.Sub(due)/4)
-	k.Patience = patience
-	k.Passive = k.Verb == pipe.VerbAwait && ctx.Value(passiveKey{}) != nil
+	k.HedgeDelay = patience
+	k.NoPings = k.Verb == pipe.VerbAwait && ctx.Value(withoutPingsKey{}) != nil
 	// A heartbeat may be waiting for the client id of a registration.
 	k.Urgent = k.Verb == pipe.VerbRegister || ctx.Value(urgentKey{}) != nil
 	if k.Urgent {
-		k.Patience = min(patience, lateCheck)
+		k.HedgeDelay = min(patience, lateCheckInterval)
 	}
 	out := l.RoundTrip(ctx, k, now)
 	if out != pipe.Pending {
 		return Result{Outcome: out, Link: l}
 	}
-	c := &late{r: r, first: l, call: k, copy: k.Copy(), due: due, patience: patience}
+	c := &hedgedCall{r: r, link: l, original: k, copy: k.Copy(), due: due, hedgeDelay: patience}
 	return c.wait(ctx)
 }
 
-// late is a call that is pending on first. The goroutine of its caller owns the fields
+// hedgedCall is a call that is pending on first. The goroutine of its caller owns the fields
 // from second on.
-type late struct {
-	r          *Router
-	first      *Link
-	call, copy *pipe.Call
-	due        time.Time
-	patience   time.Duration
-	// second is the link on which the copy is pending, or nil.
-	second *Link
-	copied bool
-	// detour is the last value of lateCall.detour, and passedSince the start of passed.
-	detour      bool
-	passedSince time.Time
+type hedgedCall struct {
+	r              *Router
+	link           *Link
+	original, copy *pipe.Call
+	due            time.Time
+	hedgeDelay     time.Duration
+	// copyLink is the link on which the copy is pending, or nil.
+	copyLink *Link
+	copied   bool
+	// mainIsElsewhere is the last value of hedgeInput.detour, and mainElsewhereSince the start of passed.
+	mainIsElsewhere    bool
+	mainElsewhereSince time.Time
 }
 
 // wait follows the policy until the call has an outcome.
-func (c *late) wait(ctx context.Context) Result {
-	defer c.withdrawCopy()
+func (h *hedgedCall) wait(ctx context.Context) Result {
+	defer h.withdrawCopy()
 	for {
-		changed := c.r.changed.Next()
-		finished, again := c.step(time.Now())
+		changed := h.r.changed.Next()
+		finished, again := h.step(time.Now())
 		select {
-		case out := <-c.call.Done():
-			if out != pipe.Replied && c.second != nil && c.second.Node != c.first.Node {
-				return c.handOver(ctx)
+		case out := <-h.original.Done():
+			if out != pipe.Replied && h.copyLink != nil && h.copyLink.Node != h.link.Node {
+				return h.handOver(ctx)
 			}
-			return Result{Outcome: out, Link: c.first, Copied: c.copied}
+			return Result{Outcome: out, Link: h.link, Copied: h.copied}
 		case <-ctx.Done():
-			return Result{Outcome: c.first.Withdraw(c.call), Link: c.first, Copied: c.copied}
-		case out := <-c.copy.Done():
-			second := c.second
-			c.second = nil
+			return Result{Outcome: h.link.Withdraw(h.original), Link: h.link, Copied: h.copied}
+		case out := <-h.copy.Done():
+			second := h.copyLink
+			h.copyLink = nil
 			if out == pipe.Replied {
-				c.first.Withdraw(c.call)
-				c.call.TakeReply(c.copy)
-				if second.Node == c.first.Node {
-					second = c.first // what the caller reports about a bypass concerns its node
+				h.link.Withdraw(h.original)
+				h.original.TakeReply(h.copy)
+				if second.Node == h.link.Node {
+					second = h.link // what the caller reports about a bypass concerns its node
 				}
 				return Result{Outcome: out, Link: second, Copied: true}
 			}
@@ -96,149 +96,149 @@ func (c *late) wait(ctx context.Context) Result {
 }
 
 // handOver makes the copy the original. Another attempt would send the request once more.
-func (c *late) handOver(ctx context.Context) Result {
-	next := &late{r: c.r, first: c.second, call: c.copy, copy: c.copy.Copy(), due: time.Now(), patience: c.patience, copied: true}
-	c.second = nil
-	defer c.call.TakeReply(c.copy)
+func (h *hedgedCall) handOver(ctx context.Context) Result {
+	next := &hedgedCall{r: h.r, link: h.copyLink, original: h.copy, copy: h.copy.Copy(), due: time.Now(), hedgeDelay: h.hedgeDelay, copied: true}
+	h.copyLink = nil
+	defer h.original.TakeReply(h.copy)
 	return next.wait(ctx)
 }
 
 // step applies the next remedy. The one after it is due when either channel is ready.
-func (c *late) step(now time.Time) (finished <-chan struct{}, again <-chan time.Time) {
-	main := c.r.Choose(false)
-	found, bypass := c.first.aided(now, c.call.Urgent)
-	next, demand := treat(c.state(now, main, found))
+func (h *hedgedCall) step(now time.Time) (finished <-chan struct{}, again <-chan time.Time) {
+	main := h.r.Choose(false)
+	found, bypass := h.link.recentHealth(now, h.original.Urgent)
+	next, demand := nextHedgeStep(h.state(now, main, found))
 	if demand {
-		c.r.DemandLeader(now)
+		h.r.DemandLeader(now)
 	}
 	switch {
 	case next == awaitMove:
 		return nil, nil
-	case next == probe:
-		return c.r.assist(c.first, c.probe), nil
+	case next == runProbe:
+		return h.r.startHedgeWork(h.link, h.probe), nil
 	case next == copyToMain:
-		c.sendCopy(main, now)
+		h.sendCopy(main, now)
 	case next == copyToBypass && bypass != nil:
-		c.sendCopy(bypass, now)
+		h.sendCopy(bypass, now)
 	case next == copyToBypass:
-		return c.r.assist(c.first, c.openBypass), nil
+		return h.r.startHedgeWork(h.link, h.openBypass), nil
 	}
-	return nil, time.After(lateCheck)
+	return nil, time.After(lateCheckInterval)
 }
 
 // state returns what the policy needs to know. main may be nil.
-func (c *late) state(now time.Time, main *Link, found condition) lateCall {
-	k, s := c.call, c.first.Status()
-	if !c.detour || found == congested {
-		c.passedSince = now
+func (h *hedgedCall) state(now time.Time, main *Link, found linkHealth) hedgeInput {
+	k, s := h.original, h.link.Status()
+	if !h.mainIsElsewhere || found == congested {
+		h.mainElsewhereSince = now
 	}
-	c.detour = main != nil && main != c.first && main != c.second
-	return lateCall{
-		overdue: now.Sub(c.due), patience: c.patience,
-		write: k.IsWrite(), large: k.Length() > maxCopy, waits: k.Verb == pipe.VerbAwait,
-		urgent:    k.Urgent && c.second == nil,
-		condition: found,
-		moving:    c.first.conn.ProgressedSince(now.Add(-lateAfter)),
-		ousted:    s.Stale() || s.hasLed,
-		crowded:   s.crowding > 0 && c.r.mode.stay == "" && !c.r.mode.needsLeader(c.r.demand.end(), now),
-		detour:    c.detour, passed: now.Sub(c.passedSince),
+	h.mainIsElsewhere = main != nil && main != h.link && main != h.copyLink
+	return hedgeInput{
+		overdue: now.Sub(h.due), hedgeDelay: h.hedgeDelay,
+		isWrite: k.IsWrite(), isLarge: k.Length() > maxCopy, isAwait: k.Verb == pipe.VerbAwait,
+		isUrgent:        k.Urgent && h.copyLink == nil,
+		health:          found,
+		transferMoves:   h.link.conn.ProgressedSince(now.Add(-lateAfter)),
+		nodeIsDeposed:   s.Stale() || s.hasLed,
+		nodeIsCrowded:   s.progressInterval > 0 && h.r.mode.stay == "" && !h.r.mode.needsLeader(h.r.demand.end(), now),
+		mainIsElsewhere: h.mainIsElsewhere, mainElsewhereFor: now.Sub(h.mainElsewhereSince),
 	}
 }
 
 // sendCopy moves the copy to l, unless the id of a write is not valid there.
-func (c *late) sendCopy(l *Link, now time.Time) {
-	if l.Timeline() != c.first.Timeline() {
+func (h *hedgedCall) sendCopy(l *Link, now time.Time) {
+	if l.Timeline() != h.link.Timeline() {
 		return
 	}
-	c.withdrawCopy()
-	if l.Offer(c.copy, now) {
-		c.second = l
-		c.copied = true
+	h.withdrawCopy()
+	if l.Offer(h.copy, now) {
+		h.copyLink = l
+		h.copied = true
 	}
 }
 
-func (c *late) withdrawCopy() {
-	if c.second != nil {
-		c.second.Withdraw(c.copy)
-		c.second = nil
+func (h *hedgedCall) withdrawCopy() {
+	if h.copyLink != nil {
+		h.copyLink.Withdraw(h.copy)
+		h.copyLink = nil
 	}
 }
 
-// aid holds the probe and the bypass that the late calls of a link share.
-type aid struct {
-	// busy is closed when the probe or dial that runs has finished. It is nil if none runs.
-	busy chan struct{}
-	// condition was found at the time at.
-	condition condition
-	at        time.Time
+// hedgeResources holds the probe and the bypass that the late calls of a link share.
+type hedgeResources struct {
+	// workDone is closed when the probe or dial that runs has finished. It is nil if none runs.
+	workDone chan struct{}
+	// health was found at the time at.
+	health   linkHealth
+	probedAt time.Time
 	// bypass is a second connection to the node, or nil. idle closes it.
-	bypass *Link
-	idle   *time.Timer
+	bypass    *Link
+	idleTimer *time.Timer
 }
 
-// aided returns the recent condition of l, and its bypass if the condition calls for one.
-func (l *Link) aided(now time.Time, urgent bool) (found condition, bypass *Link) {
+// recentHealth returns the recent condition of l, and its bypass if the condition calls for one.
+func (l *Link) recentHealth(now time.Time, urgent bool) (found linkHealth, bypass *Link) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a := &l.aid
-	if age := now.Sub(a.at); age >= trustFor || age >= lateCheck && (urgent || a.condition != keepsUp) {
+	a := &l.hedging
+	if age := now.Sub(a.probedAt); age >= goodProbeLasts || age >= lateCheckInterval && (urgent || a.health != keepsUp) {
 		return unprobed, nil
 	}
-	if a.condition != congested || a.bypass == nil || !a.bypass.Usable() {
-		return a.condition, nil
+	if a.health != congested || a.bypass == nil || !a.bypass.Usable() {
+		return a.health, nil
 	}
-	a.idle.Reset(quietAfter)
+	a.idleTimer.Reset(quietAfter)
 	return congested, a.bypass
 }
 
-// assist runs fn in the background and records its results, unless other work for l's late
+// startHedgeWork runs fn in the background and records its results, unless other work for l's late
 // calls runs. It returns a channel that is closed when either has finished.
-func (r *Router) assist(l *Link, fn func() (found condition, bypass *Link)) <-chan struct{} {
+func (r *Router) startHedgeWork(l *Link, fn func() (found linkHealth, bypass *Link)) <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a := &l.aid
-	if a.busy != nil {
-		return a.busy
+	a := &l.hedging
+	if a.workDone != nil {
+		return a.workDone
 	}
-	a.busy = make(chan struct{})
+	a.workDone = make(chan struct{})
 	r.Go(func() {
 		found, bypass := fn()
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if bypass != nil {
 			a.bypass = bypass
-			a.idle = time.AfterFunc(quietAfter, bypass.Drain)
+			a.idleTimer = time.AfterFunc(quietAfter, bypass.Drain)
 		}
-		a.condition = found
-		a.at = time.Now()
-		close(a.busy)
-		a.busy = nil
+		a.health = found
+		a.probedAt = time.Now()
+		close(a.workDone)
+		a.workDone = nil
 	})
-	return a.busy
+	return a.workDone
 }
 
 // probe finds out the condition of the link. A linearizable read shows that the node reaches
 // the leader, and has applied all committed writes.
-func (c *late) probe() (condition, *Link) {
-	r, l := c.r, c.first
+func (h *hedgedCall) probe() (linkHealth, *Link) {
+	r, l := h.r, h.link
 	began := time.Now()
 	moving := l.conn.ProgressedSince(began.Add(-lateAfter))
 	if moving && r.ping(r.ctx, l, lateAfter) != nil && l.conn.ProgressedSince(began) {
 		return congested, nil
 	}
-	if r.ask(r.ctx, l, c.patience/2, pipe.VerbRev, &doozerpb.RevResponse{}) != nil {
+	if r.ask(r.ctx, l, h.hedgeDelay/2, pipe.VerbRev, &doozerpb.RevResponse{}) != nil {
 		return behind, nil
 	}
 	return keepsUp, nil
 }
 
 // openBypass opens a bypass. If that fails, the next attempt needs another probe.
-func (c *late) openBypass() (condition, *Link) {
-	ctx, cancel := context.WithDeadline(c.r.ctx, c.copy.Deadline)
+func (h *hedgedCall) openBypass() (linkHealth, *Link) {
+	ctx, cancel := context.WithDeadline(h.r.ctx, h.copy.Deadline)
 	defer cancel()
-	bypass, err := c.r.openSeparate(ctx, c.first.Node)
+	bypass, err := h.r.openSeparate(ctx, h.link.Node)
 	if err != nil {
-		c.r.Log.Debug("failed to open a second connection", "addr", c.first.Node.Addr, "err", err)
+		h.r.Log.Debug("failed to open a second connection", "addr", h.link.Node.Addr, "err", err)
 		return unprobed, nil
 	}
 	return congested, bypass

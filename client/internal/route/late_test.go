@@ -33,7 +33,7 @@ func TestUrgentCallTakesBypass(t *testing.T) {
 		if want := (Result{Outcome: pipe.Replied, Link: l, Copied: true}); res != want {
 			r.t.Errorf("got %+v, want %+v", res, want)
 		}
-		if want := lateCheck + lateAfter; took != want {
+		if want := lateCheckInterval + lateAfter; took != want {
 			r.t.Errorf("the call took %v, want %v", took, want)
 		}
 	})
@@ -71,7 +71,7 @@ func TestCopyEndsWithOriginal(t *testing.T) {
 
 // The node keeps up at the first probe, and hangs afterwards.
 func TestProbeIsRepeated(t *testing.T) {
-	for urgent, validFor := range map[bool]time.Duration{false: trustFor, true: lateCheck} {
+	for urgent, validFor := range map[bool]time.Duration{false: goodProbeLasts, true: lateCheckInterval} {
 		withRig(t, func(r *rig) {
 			main, old := r.link(r.nodes[0]), r.link(r.nodes[1])
 			r.assign(main, nil)

@@ -19,9 +19,9 @@ type Link struct {
 	Node *Node
 	conn *Conn
 
-	mu     sync.Mutex // acquired after the mutex of the pipe
-	status Status
-	aid    aid
+	mu      sync.Mutex // acquired after the mutex of the pipe
+	status  Status
+	hedging hedgeResources
 }
 
 // Status is the last known state of the node of a link.
@@ -32,9 +32,9 @@ type Status struct {
 	// hasLed: the node has named itself as the leader on this link. goingAway: it shuts
 	// down, or can't serve any calls. refused: it has failed a call that needs a majority
 	// since the last search for another node.
-	hasLed, goingAway, refused, closed bool
-	// crowding is SelfResponse.progress_ms, which grows with the node's clients.
-	crowding time.Duration
+	hasLed, goingAway, refusedCall, closed bool
+	// progressInterval is SelfResponse.progress_ms, which grows with the node's clients.
+	progressInterval time.Duration
 	// rtt is the shortest round trip, since a busy node is not farther away. It is zero
 	// during the handshake.
 	rtt time.Duration
@@ -59,12 +59,12 @@ func (l *Link) Status() Status {
 	return l.status
 }
 
-// peer returns the state of l, which may be nil, for the policy.
-func (l *Link) peer() peer {
+// view returns the state of l, which may be nil, for the policy.
+func (l *Link) view() linkView {
 	if l == nil {
-		return peer{}
+		return linkView{}
 	}
-	return peer{link: l, conn: l.conn, node: l.Node, Status: l.Status(), silent: l.conn.Silence() > 0}
+	return linkView{link: l, conn: l.conn, node: l.Node, Status: l.Status(), silent: l.conn.Silence() > 0}
 }
 
 // update changes the status of l, and has the policy look at it if that can matter.
@@ -96,9 +96,9 @@ func (r *Router) open(ctx context.Context, conn *Conn) (*Link, error) {
 	l.OnHeader = func(h *doozerpb.Header) error { return r.handleHeader(l, h) }
 	l.OnClose = func(cause error) { r.handleClose(l, cause) }
 	l.OnGoingAway = func() { r.update(l, func(s *Status) { s.goingAway = true }) }
-	l.Run(&r.wg, &conn.Monitor)
+	l.Run(&r.wg, &conn.SilenceMonitor)
 	if err := r.ping(ctx, l, dialTimeout); err != nil {
-		l.Close(errLeft)
+		l.Close(errUnwanted)
 		return nil, err
 	}
 	return l, nil
@@ -147,7 +147,7 @@ func (r *Router) handleHeader(l *Link, h *doozerpb.Header) error {
 
 // handleClose discards l's connection if l has failed after its handshake.
 func (r *Router) handleClose(l *Link, cause error) {
-	onPurpose := errors.Is(cause, pipe.ErrDrained) || errors.Is(cause, errLeft) || r.ctx.Err() != nil
+	onPurpose := errors.Is(cause, pipe.ErrDrained) || errors.Is(cause, errUnwanted) || r.ctx.Err() != nil
 	if !onPurpose && l.Status().rtt > 0 {
 		r.Log.Info("disconnected from node", "addr", l.Node.Addr, "reason", cause)
 		r.Nodes.detach(l.conn, cause)
@@ -165,7 +165,7 @@ func (r *Router) ping(ctx context.Context, l *Link, timeout time.Duration) error
 	}
 	rtt := max(time.Since(began), 1)
 	r.update(l, func(s *Status) {
-		s.crowding = time.Duration(self.GetProgressMs()) * time.Millisecond
+		s.progressInterval = time.Duration(self.GetProgressMs()) * time.Millisecond
 		s.rtt = min(cmp.Or(s.rtt, rtt), rtt)
 	})
 	return nil

@@ -20,8 +20,8 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-func newTable(addrs ...string) *Nodes {
-	return newNodes(Target{Addrs: addrs}, insecure.NewCredentials(), []grpc.DialOption{
+func newTable(addrs ...string) *NodeTable {
+	return newNodeTable(Target{Addrs: addrs}, insecure.NewCredentials(), []grpc.DialOption{
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
@@ -121,7 +121,7 @@ func TestNodeConnections(t *testing.T) {
 	if c, _ := table.conn(n); c != b {
 		t.Error("an old failure closed the connection in use")
 	}
-	if err := table.Describe(); !errors.Is(err, ErrUnreachable) || err.Error() != "no node can be reached: 127.0.0.1:1: no way" {
+	if err := table.NoNodeError(); !errors.Is(err, ErrUnreachable) || err.Error() != "no node can be reached: 127.0.0.1:1: no way" {
 		t.Errorf("%v", err)
 	}
 	table.close()
@@ -176,7 +176,7 @@ func TestReplacedStore(t *testing.T) {
 				for i, n := range table.all {
 					table.markSuspect(n, errs[i])
 				}
-				if err := table.Describe(); errors.Is(err, ErrReplaced) != want {
+				if err := table.NoNodeError(); errors.Is(err, ErrReplaced) != want {
 					t.Errorf("%s: %v; want ErrReplaced: %v", tt.name, err, want)
 				}
 			}

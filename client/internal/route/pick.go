@@ -18,7 +18,7 @@ import (
 // begun before the call, and before the caller got its rights. The same goes for ErrReplaced.
 func (r *Router) wait(ctx context.Context, ready func() bool, final func(failed error) bool) error {
 	for rounds := 0; ; rounds++ {
-		changed, failed := r.round() // before ready, so that no change is missed
+		changed, failed := r.lastSearch() // before ready, so that no change is missed
 		switch {
 		case ready():
 			return nil
@@ -39,15 +39,15 @@ func (r *Router) wait(ctx context.Context, ready func() bool, final func(failed 
 	}
 }
 
-// isMixed reports whether err means that the target names several clusters.
-func isMixed(err error) bool { return errors.Is(err, errClusters) }
+// isMixedClusters reports whether err means that the target names several clusters.
+func isMixedClusters(err error) bool { return errors.Is(err, errMixedClusters) }
 
-// round returns the result of the last search for a node, and a channel that is
+// lastSearch returns the result of the last search for a node, and a channel that is
 // closed when there is another result.
-func (r *Router) round() (changed <-chan struct{}, failed error) {
+func (r *Router) lastSearch() (changed <-chan struct{}, failed error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.changed.Next(), r.failed
+	return r.changed.Next(), r.searchErr
 }
 
 // Connected reports whether writes and linearizable reads have a node.
@@ -55,12 +55,12 @@ func (r *Router) Connected() bool { return r.Choose(false) != nil }
 
 // Outage returns why the client has no node that is in contact with a majority, or nil.
 func (r *Router) Outage() error {
-	main := r.routes.Load().main.link.peer()
+	main := r.routes.Load().main.link.view()
 	switch {
 	case main.healthy():
 		return nil
 	case !main.open():
-		return r.Nodes.Describe()
+		return r.Nodes.NoNodeError()
 	case main.down():
 		return fmt.Errorf("%w: %s does not respond", ErrUnreachable, main.node.Addr)
 	}
@@ -82,13 +82,13 @@ func (r *Router) AwaitCluster(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if _, failed := r.round(); errors.Is(failed, ErrReplaced) {
+	if _, failed := r.lastSearch(); errors.Is(failed, ErrReplaced) {
 		return failed
 	}
-	err := r.wait(ctx, func() bool { return r.routes.Load().main.link != nil }, isMixed)
+	err := r.wait(ctx, func() bool { return r.routes.Load().main.link != nil }, isMixedClusters)
 	if cause := ctx.Err(); err != nil && err == cause {
-		reason := r.Nodes.Describe()
-		return &Causes{Text: reason.Error(), Is: []error{reason, cause}}
+		reason := r.Nodes.NoNodeError()
+		return &MultiError{Text: reason.Error(), Errs: []error{reason, cause}}
 	}
 	return err
 }
@@ -105,14 +105,14 @@ func (r *Router) Pick(ctx context.Context, local bool, deadline time.Time) (*Lin
 	err := r.wait(ctx, func() bool {
 		l = r.Choose(local)
 		return l != nil
-	}, isMixed)
+	}, isMixedClusters)
 	return l, err
 }
 
 // Choose returns a usable link for a local or other call, or nil.
 func (r *Router) Choose(local bool) *Link {
 	to := r.routes.Load()
-	if near := to.near.link; local && near != nil && near.Usable() {
+	if near := to.secondary.link; local && near != nil && near.Usable() {
 		return near
 	}
 	if main := to.main.link; main != nil && main.Usable() && (!local || to.localAtMain) {
@@ -132,13 +132,13 @@ func (r *Router) LinkTo(n *Node) *Link {
 	return nil
 }
 
-// Stream returns the connection for a watch or log. It prefers the
+// StreamConn returns the connection for a watch or log. It prefers the
 // node of near or main if local reads may go to it. With TargetFirst, nodes of the
 // target that are not suspects come next. All other nodes follow, connected ones
 // first. It returns avoid only if there is no other node.
-func (r *Router) Stream(avoid *Node) (*Conn, error) {
+func (r *Router) StreamConn(avoid *Node) (*Conn, error) {
 	for _, l := range r.routes.Load().links() {
-		if l.peer().staysOpen() && l.Node != avoid && r.mode.fits(l.Node) {
+		if l.view().staysOpen() && l.Node != avoid && r.mode.allowsLocalReadsAt(l.Node) {
 			return r.Nodes.conn(l.Node)
 		}
 	}
@@ -177,21 +177,21 @@ func (r *Router) CheckWatch(conn *Conn, h *doozerpb.Header, phase WatchPhase) er
 	case main.conn == conn:
 		r.update(main, func(s *Status) { s.Age = ageOf(h) })
 	case ageOf(h) >= staleAge && main.Status().hasMajority():
-		return errLeft
+		return errUnwanted
 	}
 	return nil
 }
 
-// LacksMajority records that l's node failed a call that needs a majority. moved is
+// ReportNoMajority records that l's node failed a call that needs a majority. moved is
 // closed when calls go to another node.
-func (r *Router) LacksMajority(l *Link) (moved <-chan struct{}) {
-	r.update(l, func(s *Status) { s.refused = true })
+func (r *Router) ReportNoMajority(l *Link) (moved <-chan struct{}) {
+	r.update(l, func(s *Status) { s.refusedCall = true })
 	return r.moved(l)
 }
 
-// Unusable records that l's node can't serve any calls because of err. moved is
+// ReportUnusable records that l's node can't serve any calls because of err. moved is
 // closed when calls go to another node.
-func (r *Router) Unusable(l *Link, err error) (moved <-chan struct{}) {
+func (r *Router) ReportUnusable(l *Link, err error) (moved <-chan struct{}) {
 	r.Nodes.markSuspect(l.Node, err)
 	r.update(l, func(s *Status) { s.goingAway = true })
 	return r.moved(l)

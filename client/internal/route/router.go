@@ -18,8 +18,8 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// errLeft closes a link that the client doesn't want, although its node works.
-var errLeft = errors.New("it knows no leader")
+// errUnwanted closes a link that the client doesn't want, although its node works.
+var errUnwanted = errors.New("it knows no leader")
 
 // Config configures a Router.
 type Config struct {
@@ -43,9 +43,9 @@ type Config struct {
 // event, so merged or duplicate notifications do no harm. It never waits for a node.
 type Router struct {
 	Config
-	Nodes   *Nodes
+	Nodes   *NodeTable
 	Cluster *Cluster
-	mode    mode
+	mode    routingMode
 	// Failovers counts the replacements of a main that was not healthy. Only run changes it.
 	Failovers atomic.Uint64
 
@@ -57,7 +57,7 @@ type Router struct {
 	// routes is the latest assignment, whose links may have closed since. It has no main
 	// until the target's cluster is known. Only run changes it.
 	routes atomic.Pointer[assignment]
-	demand demand
+	demand leaderDemand
 	// recheck has a token when the state may have changed.
 	recheck chan struct{}
 	// finished receives each search when it returns.
@@ -70,9 +70,9 @@ type Router struct {
 	changed sleep.Broadcast
 	// closed reports that wg must not grow any more.
 	closed bool
-	// failed is the reason that the last round found no node. It is nil if there is
+	// searchErr is the reason that the last round found no node. It is nil if there is
 	// a node.
-	failed error
+	searchErr error
 	// silent is view.silent of the next step.
 	silent map[*Conn]time.Duration
 
@@ -84,10 +84,10 @@ type Router struct {
 // New returns a router that connects to nodes after Start. ctx ends all of its
 // goroutines.
 func New(ctx context.Context, cfg Config) *Router {
-	m := mode{stay: cfg.Target.Stay, targetFirst: cfg.TargetFirst && cfg.Target.Stay == ""}
+	m := routingMode{stay: cfg.Target.Stay, targetFirst: cfg.TargetFirst && cfg.Target.Stay == ""}
 	r := &Router{
 		Config: cfg,
-		Nodes:  newNodes(cfg.Target, cfg.Credentials, cfg.Dial),
+		Nodes:  newNodeTable(cfg.Target, cfg.Credentials, cfg.Dial),
 		Cluster: &Cluster{
 			id:        cfg.Target.Cluster,
 			Pinned:    cfg.Target.Cluster != nil,
@@ -96,11 +96,11 @@ func New(ctx context.Context, cfg Config) *Router {
 		},
 		mode:     m,
 		ctx:      ctx,
-		demand:   demand{began: time.Now()},
+		demand:   leaderDemand{began: time.Now()},
 		recheck:  make(chan struct{}, 1),
 		finished: make(chan *search),
 		silent:   map[*Conn]time.Duration{},
-		policy:   policy{mode: m},
+		policy:   policy{routingMode: m},
 	}
 	r.routes.Store(&assignment{})
 	r.Nodes.onSilent = r.onSilent
@@ -134,11 +134,11 @@ func (r *Router) Close() {
 // notify makes run evaluate the situation again.
 func (r *Router) notify() { sleep.Wake(r.recheck) }
 
-// announce wakes all callers that wait for a node.
-func (r *Router) announce(failed error) {
+// notifyWaiters wakes all callers that wait for a node.
+func (r *Router) notifyWaiters(failed error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.failed = failed
+	r.searchErr = failed
 	r.changed.Notify()
 }
 
@@ -167,7 +167,7 @@ func (r *Router) run() {
 	for _, l := range r.routes.Load().links() {
 		l.Close(ErrClosed)
 	}
-	r.announce(ErrClosed)
+	r.notifyWaiters(ErrClosed)
 }
 
 // step makes one decision and carries it out. ended is a finished search, or nil.
@@ -181,13 +181,13 @@ func (r *Router) step(ended *search) time.Time {
 	if ended != nil && r.searches[ended.goal] == ended {
 		r.searches[ended.goal] = nil
 		before.ended = &ended.task
-		before.found = ended.found.peer()
-		before.comeBack = ended.comeBack
+		before.found = ended.found.view()
+		before.retryAfter = ended.retryAfter
 		if ended.err != nil {
-			r.announce(ended.err)
+			r.notifyWaiters(ended.err)
 		}
-		if ended.goal == leave {
-			r.update(ended.from, func(s *Status) { s.refused = false })
+		if ended.goal == leaveMain {
+			r.update(ended.from, func(s *Status) { s.refusedCall = false })
 		}
 	}
 	a := r.policy.assign(before)
@@ -198,21 +198,21 @@ func (r *Router) step(ended *search) time.Time {
 
 	after := r.view()
 	due, wake := r.policy.schedule(after)
-	r.keepSearches(r.mode.wanted(after), due) // first, so that their attempts don't count as failures
-	for _, conn := range a.hangUp {
+	r.keepSearches(r.mode.wantedTasks(after), due) // first, so that their attempts don't count as failures
+	for _, conn := range a.connsToReset {
 		conn.CloseStreams(pipe.ErrSilent)
 	}
-	if a.abandon {
-		before.main.link.Close(errLeft)
+	if a.closeOldMain {
+		before.main.link.Close(errUnwanted)
 	}
-	if a.alone {
+	if a.closeOtherConns {
 		r.Nodes.closeOthers(a.main.node)
 	}
 	if ended != nil {
 		retired = append(retired, ended.found)
 	}
 	for _, l := range retired {
-		if l != nil && l != a.main.link && l != a.near.link {
+		if l != nil && l != a.main.link && l != a.secondary.link {
 			l.Drain()
 		}
 	}
@@ -220,9 +220,9 @@ func (r *Router) step(ended *search) time.Time {
 }
 
 // view returns the state of the client, without the events.
-func (r *Router) view() view {
+func (r *Router) view() clientView {
 	to := r.routes.Load()
-	v := view{now: time.Now(), main: to.main.link.peer(), near: to.near.link.peer(), demand: r.demand.end()}
+	v := clientView{now: time.Now(), main: to.main.link.view(), secondary: to.secondary.link.view(), leaderNeededUntil: r.demand.end()}
 	v.leader = r.Nodes.byID(v.main.Leader)
 	v.watched = r.Nodes.watched(v.main.node)
 	v.oneAddress = len(r.Nodes.TargetAddrs()) == 1
@@ -232,12 +232,12 @@ func (r *Router) view() view {
 // publish sends new calls to the links of a, and returns the previous assignment.
 func (r *Router) publish(a assignment) *assignment {
 	old := r.routes.Swap(&a)
-	main, near := a.main.link, a.near.link
+	main, near := a.main.link, a.secondary.link
 	if main != old.main.link {
 		r.Log.Debug("calls go to node", "addr", main.Node.Addr, "node", a.main.ID, "leader", a.main.Leader)
 	}
-	if main != old.main.link || near != old.near.link || a.localAtMain != old.localAtMain {
-		r.announce(nil)
+	if main != old.main.link || near != old.secondary.link || a.localAtMain != old.localAtMain {
+		r.notifyWaiters(nil)
 	}
 	return old
 }
@@ -270,5 +270,5 @@ func (r *Router) keepSearches(wanted, due []task) {
 
 // links returns near and main, except those that are nil.
 func (a *assignment) links() []*Link {
-	return slices.DeleteFunc([]*Link{a.near.link, a.main.link}, func(l *Link) bool { return l == nil })
+	return slices.DeleteFunc([]*Link{a.secondary.link, a.main.link}, func(l *Link) bool { return l == nil })
 }

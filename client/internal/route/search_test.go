@@ -31,7 +31,7 @@ func TestRaceClosesTheLoser(t *testing.T) {
 			r.nodes[1].delay.Store(always(dialStagger))
 			s := &search{r: r.Router}
 			s.race(r.ctx, r.Nodes.all[:2])
-			s.found.Close(errLeft)
+			s.found.Close(errUnwanted)
 			r.wantOpen([4]int32{})
 		})
 	}
@@ -55,7 +55,7 @@ func TestNearest(t *testing.T) {
 				n.delay.Store(always(tt.delays[i]))
 			}
 			s.nearest(r.ctx)
-			if got := s.found.peer().ID; got != tt.want {
+			if got := s.found.view().ID; got != tt.want {
 				r.t.Errorf("%s: found node %d, want %d", tt.name, got, tt.want)
 			}
 			r.wantOpen(tt.open)

@@ -101,22 +101,22 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-// states is a resolver.ClientConn that passes on its states.
-type states struct {
+// stateRecorder is a resolver.ClientConn that passes on its states.
+type stateRecorder struct {
 	resolver.ClientConn
 	c chan resolver.State
 }
 
-func (s states) UpdateState(state resolver.State) error { s.c <- state; return nil }
-func (s states) ReportError(error)                      { s.c <- resolver.State{} }
+func (s stateRecorder) UpdateState(state resolver.State) error { s.c <- state; return nil }
+func (s stateRecorder) ReportError(error)                      { s.c <- resolver.State{} }
 
-// deniable rejects reads and watches while denied is set.
-type deniable struct {
+// deniableStore rejects reads and watches while denied is set.
+type deniableStore struct {
 	*fakestore.Client
 	denied atomic.Bool
 }
 
-func (d *deniable) Rev(ctx context.Context, opts ...client.ReadOption) (int64, error) {
+func (d *deniableStore) Rev(ctx context.Context, opts ...client.ReadOption) (int64, error) {
 	if d.denied.Load() {
 		return 0, client.ErrDenied
 	}
@@ -126,9 +126,9 @@ func (d *deniable) Rev(ctx context.Context, opts ...client.ReadOption) (int64, e
 // The resolver reports a denial, at its start or later, and continues when the right has returned.
 func TestDenial(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		c := &deniable{Client: st.Client()}
+		c := &deniableStore{Client: st.Client()}
 		c.denied.Store(true)
-		conn := states{c: make(chan resolver.State, 100)}
+		conn := stateRecorder{c: make(chan resolver.State, 100)}
 		r, err := New(c).Build(resolver.Target{URL: url.URL{Path: "/web"}}, conn, resolver.BuildOptions{})
 		if err != nil {
 			t.Fatal(err)
@@ -160,7 +160,7 @@ func TestAddresses(t *testing.T) {
 	if _, err := registry.Join(t.Context(), s, "web", registry.Instance{Addr: "a:1"}); err != nil {
 		t.Fatal(err)
 	}
-	conn := states{c: make(chan resolver.State, 1)}
+	conn := stateRecorder{c: make(chan resolver.State, 1)}
 	r, err := New(st.Client()).Build(resolver.Target{URL: url.URL{Path: "/web"}}, conn, resolver.BuildOptions{})
 	if err != nil {
 		t.Fatal(err)

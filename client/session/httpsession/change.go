@@ -11,9 +11,9 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// record is the content of a session file that a Service has written. Other clients
+// sessionRecord is the content of a session file that a Service has written. Other clients
 // read it as a session.Record.
-type record struct {
+type sessionRecord struct {
 	session.Record
 	livestate.WebSession
 	// Instances has the paths of the instances that the session has registered.
@@ -22,7 +22,7 @@ type record struct {
 
 // sessionFile is a session as it was read.
 type sessionFile struct {
-	record
+	sessionRecord
 	path     string
 	rev      int64
 	restored bool // the store was restored after the session was opened
@@ -30,7 +30,7 @@ type sessionFile struct {
 
 // write returns the operation that writes the record.
 func (f *sessionFile) write() client.Op {
-	value, _ := json.Marshal(f.record) // can't fail for numbers and text
+	value, _ := json.Marshal(f.sessionRecord) // can't fail for numbers and text
 	return client.SetOp(f.path, value)
 }
 
@@ -43,7 +43,7 @@ func (c *call) readFile() (*sessionFile, error) {
 		return nil, err
 	}
 	f := &sessionFile{path: path, rev: file.Rev}
-	if json.Unmarshal(file.Value, &f.record) != nil || f.Epoch == 0 || f.By != c.identity {
+	if json.Unmarshal(file.Value, &f.sessionRecord) != nil || f.Epoch == 0 || f.By != c.identity {
 		return nil, newError(doozerpb.Code_DENIED, path, "the session belongs to another client: open one with POST /v1/sessions")
 	}
 	// The caller may have written the file itself.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/registry"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -36,9 +36,9 @@ var codesOfErrors = []struct {
 	code doozerpb.Code
 }{
 	{client.ErrUnknownOutcome, doozerpb.Code_UNKNOWN_OUTCOME},
-	{line.ErrBadName, doozerpb.Code_BAD_PATH},
-	{line.ErrBadLimit, doozerpb.Code_BAD_REQUEST},
-	{line.ErrConf, doozerpb.Code_REV_MISMATCH},
+	{lockqueue.ErrBadName, doozerpb.Code_BAD_PATH},
+	{lockqueue.ErrBadLimit, doozerpb.Code_BAD_REQUEST},
+	{lockqueue.ErrConf, doozerpb.Code_REV_MISMATCH},
 	{registry.ErrBadAddr, doozerpb.Code_BAD_REQUEST},
 	{client.ErrBadPath, doozerpb.Code_BAD_PATH},
 	{client.ErrBadGlob, doozerpb.Code_BAD_PATH},
@@ -55,7 +55,7 @@ func statusOf(err error, changed bool) error {
 	if _, ok := err.(interface{ GRPCStatus() *status.Status }); ok {
 		return err
 	}
-	transient := line.Transient(err) || errors.Is(err, context.Canceled)
+	transient := lockqueue.Transient(err) || errors.Is(err, context.Canceled)
 	if changed && transient {
 		return newError(doozerpb.Code_UNKNOWN_OUTCOME, "", "the request was applied, but its result could not be read: repeat it (%v)", err)
 	}

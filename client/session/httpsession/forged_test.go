@@ -37,7 +37,7 @@ func TestForgedSession(t *testing.T) {
 				ctx := context.WithValue(t.Context(), identityKey{}, "eve")
 				id := n.send(ctx, "POST /v1/sessions").Session
 				f := sessionFile{path: session.PathOf(id)}
-				if err := json.Unmarshal(st.Files(f.path)[0].Value, &f.record); err != nil {
+				if err := json.Unmarshal(st.Files(f.path)[0].Value, &f.sessionRecord); err != nil {
 					t.Fatal(err)
 				}
 				for _, path := range row.instances {
@@ -51,9 +51,9 @@ func TestForgedSession(t *testing.T) {
 				if r := n.send(ctx, "PUT /v1/sessions/%s", id); r.status != 200 {
 					t.Fatalf("heartbeat: %+v", r)
 				}
-				n.guards.mu.Lock()
-				guards := len(n.guards.running)
-				n.guards.mu.Unlock()
+				n.instanceReapers.mu.Lock()
+				guards := len(n.instanceReapers.running)
+				n.instanceReapers.mu.Unlock()
 				if r := n.send(ctx, "DELETE /v1/sessions/%s", id); r.status != 200 {
 					t.Fatalf("close: %+v", r)
 				}

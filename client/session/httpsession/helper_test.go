@@ -54,8 +54,8 @@ type response struct {
 	Ahead     int
 	Overdue   bool
 	Released  any
-	Places    []place
-	Instances []instance
+	Places    []placeInfo
+	Instances []instanceInfo
 }
 
 // send sends a request such as `PUT /v1/locks/a {"session":"..."}`.

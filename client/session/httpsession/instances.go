@@ -50,9 +50,9 @@ func (c *call) ownsInstance(path string) (bool, error) {
 	return c.identity == "" || f.Message == c.message() || f.Author == c.identity, nil
 }
 
-// joined is the response to PUT /v1/services/NAME.
-type joined struct {
-	renewal
+// joinResponse is the response to PUT /v1/services/NAME.
+type joinResponse struct {
+	heartbeatAck
 	Path string `json:"path"`
 }
 
@@ -78,7 +78,7 @@ func (c *call) join() (int, any, error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	return http.StatusOK, joined{c.renewed(f), path}, nil
+	return http.StatusOK, joinResponse{c.acknowledge(f), path}, nil
 }
 
 // leave serves DELETE /v1/services/NAME.
@@ -95,15 +95,15 @@ func (c *call) leave() (int, any, error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	return http.StatusOK, released{c.renewed(f), true}, nil
+	return http.StatusOK, releaseResponse{c.acknowledge(f), true}, nil
 }
 
-// instances is the response to GET /v1/services/NAME.
-type instances struct {
-	Instances []instance `json:"instances"`
+// instancesResponse is the response to GET /v1/services/NAME.
+type instancesResponse struct {
+	Instances []instanceInfo `json:"instances"`
 }
 
-type instance struct {
+type instanceInfo struct {
 	Addr  string            `json:"addr"`
 	Meta  map[string]string `json:"meta,omitempty"`
 	Path  string            `json:"path"`
@@ -127,11 +127,11 @@ func (c *call) listInstances() (int, any, error) {
 		files = append(files, f)
 	}
 	if len(files) > 0 {
-		c.guardService(dir, linger)
+		c.reapService(dir, taskLinger)
 	}
-	list := instances{Instances: []instance{}}
+	list := instancesResponse{Instances: []instanceInfo{}}
 	for _, in := range registry.Instances(files) {
-		list.Instances = append(list.Instances, instance{in.Addr, in.Meta, in.Path, in.Since.UTC()})
+		list.Instances = append(list.Instances, instanceInfo{in.Addr, in.Meta, in.Path, in.Since.UTC()})
 	}
 	return http.StatusOK, list, nil
 }

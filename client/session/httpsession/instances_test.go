@@ -60,7 +60,7 @@ func TestDeadInstances(t *testing.T) {
 				nodes = append(nodes, startNode(t, st))
 				kills = append(kills, nodes[i].join(t, i+1))
 			}
-			time.Sleep(10 * linger)
+			time.Sleep(10 * taskLinger)
 			kills[dead]()
 			nodes[dead].Close()
 			synctest.Sleep(ttl + ttl/4)
@@ -80,11 +80,11 @@ func TestLastInstance(t *testing.T) {
 		if got := addrs(st); got != "[]" {
 			t.Errorf("%s remain", got)
 		}
-		synctest.Sleep(2 * linger)
-		n.guards.mu.Lock()
-		defer n.guards.mu.Unlock()
-		if len(n.guards.running) > 0 {
-			t.Errorf("%d guards run", len(n.guards.running))
+		synctest.Sleep(2 * taskLinger)
+		n.instanceReapers.mu.Lock()
+		defer n.instanceReapers.mu.Unlock()
+		if len(n.instanceReapers.running) > 0 {
+			t.Errorf("%d guards run", len(n.instanceReapers.running))
 		}
 	})
 }

@@ -41,8 +41,8 @@ const (
 	// maxTasks is the number of tasks of each kind. A further one is ignored until the
 	// next request that needs it.
 	maxTasks = 10_000
-	// linger is the time that a task continues after the last request that needed it.
-	linger = time.Minute
+	// taskLinger is the time that a task continues after the last request that needed it.
+	taskLinger = time.Minute
 	// sweepInterval is the time between two searches of Sweep for unused files.
 	sweepInterval = time.Minute
 	// quietTime is the time between two of its lists of sessions.

@@ -9,25 +9,25 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/internal/timing"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
 // spec returns the parameters of the queue, as the packages lock and election
 // choose them.
-func (c *call) spec() (line.Spec, error) {
-	sp := line.Spec{Name: c.name, Mode: cmp.Or(c.Mode, "mutex"), Limit: c.Limit, Why: c.Why}
+func (c *call) spec() (lockqueue.Spec, error) {
+	sp := lockqueue.Spec{Name: c.name, Mode: cmp.Or(c.Mode, "mutex"), Limit: c.Limit, Why: c.Why}
 	switch {
-	case !slices.Contains([]string{"mutex", "read", "write", line.ElectionMode}, sp.Mode):
+	case !slices.Contains([]string{"mutex", "read", "write", lockqueue.ElectionMode}, sp.Mode):
 		return sp, badRequest("mode is %.64q: use mutex, read, write or election; a semaphore is a mutex with a limit", c.Mode)
 	case sp.Mode != "mutex" && c.Limit > 1:
 		return sp, badRequest("the mode %s can't have a limit", sp.Mode)
-	case sp.Mode != line.ElectionMode && c.Value != "":
+	case sp.Mode != lockqueue.ElectionMode && c.Value != "":
 		return sp, badRequest("only an election has a value: set the mode to election")
-	case sp.Mode == line.ElectionMode && c.Why != "":
+	case sp.Mode == lockqueue.ElectionMode && c.Why != "":
 		return sp, badRequest("an election has a value instead of why")
-	case sp.Mode == line.ElectionMode:
+	case sp.Mode == lockqueue.ElectionMode:
 		sp.Why = c.Value // the entry keeps the value until its owner leads
 	case sp.Mode != "mutex":
 		sp.Shared = sp.Mode == "read"
@@ -40,7 +40,7 @@ func (c *call) spec() (line.Spec, error) {
 
 // authorizeEntry prepares a request for the caller's entry in a queue. It returns
 // the path that a new entry with sp gets.
-func (c *call) authorizeEntry(sp line.Spec) (path string, err error) {
+func (c *call) authorizeEntry(sp lockqueue.Spec) (path string, err error) {
 	if err := c.checkSession(); err != nil {
 		return "", err
 	}
@@ -51,7 +51,7 @@ func (c *call) authorizeEntry(sp line.Spec) (path string, err error) {
 }
 
 // authorizeWaiter is authorizeEntry for a request that may wait for the lock.
-func (c *call) authorizeWaiter(sp line.Spec) (path string, err error) {
+func (c *call) authorizeWaiter(sp lockqueue.Spec) (path string, err error) {
 	path, err = c.authorizeEntry(sp)
 	if err == nil && c.s.cfg.ForWaiters != nil {
 		c.st = c.s.cfg.ForWaiters(c.st)
@@ -61,10 +61,10 @@ func (c *call) authorizeWaiter(sp line.Spec) (path string, err error) {
 
 // ownEntry returns the caller's entry, or nil. The entry may be shared or not: only the
 // request that creates it has a mode.
-func (c *call) ownEntry() (*line.Entry, error) {
+func (c *call) ownEntry() (*lockqueue.Entry, error) {
 	for _, shared := range []bool{false, true} {
-		path, _ := line.Spec{Name: c.name, Shared: shared}.EntryPath(c.Session, c.Place) // checked by authorizeEntry
-		e, err := line.ReadEntry(c.ctx, c.st, path)
+		path, _ := lockqueue.Spec{Name: c.name, Shared: shared}.EntryPath(c.Session, c.Place) // checked by authorizeEntry
+		e, err := lockqueue.ReadEntry(c.ctx, c.st, path)
 		if err == nil {
 			return &e, nil
 		}
@@ -85,14 +85,14 @@ func (c *call) acquire() (int, any, error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	var own *line.Entry
+	var own *lockqueue.Entry
 	f, err := c.change(func(*sessionFile) (client.Txn, error) {
 		t, err := sp.Add(c.ctx, c.st, path)
-		if errors.Is(err, line.ErrConf) {
-			if state, _, err := line.ReadOrder(c.ctx, c.st, c.name); err == nil {
+		if errors.Is(err, lockqueue.ErrConf) {
+			if state, _, err := lockqueue.ReadOrder(c.ctx, c.st, c.name); err == nil {
 				c.watchSessions(state.Entries, state.Holders) // if they are dead, a later request succeeds
 			}
-			err = newError(doozerpb.Code_REV_MISMATCH, line.Root+"/"+c.name+"/conf", "%v", err)
+			err = newError(doozerpb.Code_REV_MISMATCH, lockqueue.Root+"/"+c.name+"/conf", "%v", err)
 		}
 		if err != nil {
 			return t, err
@@ -110,7 +110,7 @@ func (c *call) acquire() (int, any, error) {
 		return 0, nil, err
 	}
 	// A script that only repeats this request must send heartbeats often enough.
-	return c.awaitTurn(c.renewed(f), own, min(c.wait(), timing.Of(f.TTL()).Interval))
+	return c.awaitTurn(c.acknowledge(f), own, min(c.wait(), timing.Of(f.TTL()).Interval))
 }
 
 // getLock serves GET /v1/locks/NAME. It waits for the lock if the request names a
@@ -119,26 +119,26 @@ func (c *call) getLock() (int, any, error) {
 	if c.Session == "" && c.WaitMs == 0 {
 		return c.listQueue()
 	}
-	if _, err := c.authorizeWaiter(line.Spec{Name: c.name}); err != nil {
+	if _, err := c.authorizeWaiter(lockqueue.Spec{Name: c.name}); err != nil {
 		return 0, nil, err
 	}
 	f, err := c.readSession()
 	if err != nil {
 		return 0, nil, err
 	}
-	return c.awaitTurn(renewal{Session: c.Session, TTLms: f.TTLms}, nil, c.wait())
+	return c.awaitTurn(heartbeatAck{Session: c.Session, TTLms: f.TTLms}, nil, c.wait())
 }
 
-// released is the response to the deletion of a queue entry or an instance. Released
+// releaseResponse is the response to the deletion of a queue entry or an instance. Released
 // is true even if the file was already gone, so that all attempts get one response.
-type released struct {
-	renewal
+type releaseResponse struct {
+	heartbeatAck
 	Released bool `json:"released"`
 }
 
 // release serves DELETE /v1/locks/NAME.
 func (c *call) release() (int, any, error) {
-	if _, err := c.authorizeEntry(line.Spec{Name: c.name}); err != nil {
+	if _, err := c.authorizeEntry(lockqueue.Spec{Name: c.name}); err != nil {
 		return 0, nil, err
 	}
 	f, err := c.change(func(*sessionFile) (client.Txn, error) {
@@ -154,17 +154,17 @@ func (c *call) release() (int, any, error) {
 		return 0, nil, err
 	}
 	// The next user of the name may have another mode or limit.
-	_ = line.Tidy(c.ctx, c.st, c.name) // the sweep tries again
-	return http.StatusOK, released{c.renewed(f), true}, nil
+	_ = lockqueue.Tidy(c.ctx, c.st, c.name) // the sweep tries again
+	return http.StatusOK, releaseResponse{c.acknowledge(f), true}, nil
 }
 
-// queue is the response that lists the entries of a lock.
-type queue struct {
-	Places []place `json:"places"`
+// queueResponse is the response that lists the entries of a lock.
+type queueResponse struct {
+	Places []placeInfo `json:"places"`
 }
 
-// place describes an entry of a queue.
-type place struct {
+// placeInfo describes an entry of a queue.
+type placeInfo struct {
 	Holds   bool      `json:"holds"`
 	Token   int64     `json:"token"`
 	Session string    `json:"session"`
@@ -175,24 +175,24 @@ type place struct {
 }
 
 func (c *call) listQueue() (int, any, error) {
-	if _, err := (line.Spec{Name: c.name}).EntryPath("", 0); err != nil {
+	if _, err := (lockqueue.Spec{Name: c.name}).EntryPath("", 0); err != nil {
 		return 0, nil, err
 	}
-	if err := c.authorize(ReadDir, line.Root+"/"+c.name); err != nil {
+	if err := c.authorize(ReadDir, lockqueue.Root+"/"+c.name); err != nil {
 		return 0, nil, err
 	}
-	state, _, err := line.Read(c.ctx, c.st, c.name)
+	state, _, err := lockqueue.Read(c.ctx, c.st, c.name)
 	if err != nil {
 		return 0, nil, err
 	}
 	c.watchSessions(state.Entries[:state.Holders], state.Holders)
-	q := queue{Places: []place{}}
+	q := queueResponse{Places: []placeInfo{}}
 	for i, e := range state.Entries {
 		var owner session.Record
 		if f, err := c.st.Get(c.ctx, session.PathOf(e.Session), client.Local()); err == nil {
 			owner, _ = session.ParseRecord(f.Value) // who and host are optional
 		}
-		q.Places = append(q.Places, place{i < state.Holders, e.Rev, e.Session, owner.Who, owner.Host, e.Why, e.Since.UTC()})
+		q.Places = append(q.Places, placeInfo{i < state.Holders, e.Rev, e.Session, owner.Who, owner.Host, e.Why, e.Since.UTC()})
 	}
 	return http.StatusOK, q, nil
 }
@@ -200,24 +200,24 @@ func (c *call) listQueue() (int, any, error) {
 // readLeader returns the term in the file that names the leader, or 0, and the
 // condition that this file is unchanged.
 func (c *call) readLeader() (term int64, unchanged client.Cond, err error) {
-	f, err := c.st.Get(c.ctx, line.ValuePath(c.name))
+	f, err := c.st.Get(c.ctx, lockqueue.ValuePath(c.name))
 	if errors.Is(err, client.ErrNotExist) {
-		return 0, client.Missing(line.ValuePath(c.name)), nil
+		return 0, client.Missing(lockqueue.ValuePath(c.name)), nil
 	}
-	term, _ = line.DecodeValue(f.Value)
+	term, _ = lockqueue.DecodeValue(f.Value)
 	return term, client.Unchanged(f.Path, f.Rev), err
 }
 
 // announce publishes the value of an entry that leads, unless an earlier request
 // has done so. If the store has no room for the value, the entry leads without it.
-func (c *call) announce(own line.Entry) error {
+func (c *call) announce(own lockqueue.Entry) error {
 	term, unchanged, err := c.readLeader()
 	if err != nil || term == own.Rev {
 		return err
 	}
 	err = c.commit(client.Txn{
 		If: []client.Cond{client.Unchanged(own.Path, own.Rev)},
-		Do: []client.Op{client.SetOp(line.ValuePath(c.name), line.EncodeValue(own.Rev, own.Why))},
+		Do: []client.Op{client.SetOp(lockqueue.ValuePath(c.name), lockqueue.EncodeValue(own.Rev, own.Why))},
 	})
 	if errors.Is(err, client.ErrTooLarge) {
 		if term == 0 {

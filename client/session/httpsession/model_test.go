@@ -177,7 +177,7 @@ func runModel(t *testing.T, seed uint64, lastAttempt bool) *model {
 // once and in order.
 func (m *model) checkMarks(st *fakestore.Store) {
 	for _, ev := range st.Log() {
-		var r record
+		var r sessionRecord
 		if strings.HasPrefix(ev.Path, "/session/") && json.Unmarshal(ev.Value, &r) == nil && r.Mark != fmt.Sprint(r.Beat-1) {
 			m.faults = append(m.faults, fmt.Sprintf("write %d of %s has the mark %s", r.Beat, ev.Path, r.Mark))
 		}

@@ -53,19 +53,19 @@ type Service struct {
 	mu     sync.Mutex     // orders wg.Add in begin with cancel in Close
 	wg     sync.WaitGroup // counts requests and tasks
 
-	monitors tasks[monitor]      // by session id
-	silences tasks[silence]      // by session id
-	guards   tasks[*guard]       // by directory of the service
-	listings tasks[*lastListing] // by name of the lock
+	entryReapers      taskSet[entryReaper]      // by session id
+	heartbeatTimeouts taskSet[heartbeatTimeout] // by session id
+	instanceReapers   taskSet[*instanceReaper]  // by directory of the service
+	listings          taskSet[*listingCache]    // by name of the lock
 }
 
 // New returns a Service. It does nothing until the first request.
 func New(cfg Config) *Service {
 	s := &Service{cfg: cfg}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.monitors.ctx, s.monitors.wg = s.ctx, &s.wg
-	s.silences.ctx, s.silences.wg = s.ctx, &s.wg
-	s.guards.ctx, s.guards.wg = s.ctx, &s.wg
+	s.entryReapers.ctx, s.entryReapers.wg = s.ctx, &s.wg
+	s.heartbeatTimeouts.ctx, s.heartbeatTimeouts.wg = s.ctx, &s.wg
+	s.instanceReapers.ctx, s.instanceReapers.wg = s.ctx, &s.wg
 	s.listings.ctx, s.listings.wg = s.ctx, &s.wg
 	s.store = sync.OnceValues(cfg.Open)
 	return s
@@ -120,7 +120,7 @@ func (s *Service) Serve(ctx context.Context, method, path string, query url.Valu
 		return 0, nil, newError(doozerpb.Code_STOPPING, "", "the node is stopping: use another node")
 	}
 	defer s.wg.Done()
-	ctx = route.Direct(ctx) // the session may have a short TTL
+	ctx = route.ViaLeader(ctx) // the session may have a short TTL
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.ctx, cancel)()

@@ -9,7 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -21,20 +21,20 @@ const (
 	closeBatch = 127 - maxInstances
 )
 
-// renewal is the part of a response that acknowledges a heartbeat.
-type renewal struct {
+// heartbeatAck is the part of a response that acknowledges a heartbeat.
+type heartbeatAck struct {
 	Session string `json:"session"`
 	TTLms   int64  `json:"ttl_ms"`
 	// LastsMs is omitted if the request was not a heartbeat.
 	LastsMs int64 `json:"lasts_ms,omitempty"`
 }
 
-// renewed returns the acknowledgement of a heartbeat. This node now receives the
+// acknowledge returns the acknowledgement of a heartbeat. This node now receives the
 // session's heartbeats, so it guards the session and its services.
-func (c *call) renewed(f *sessionFile) renewal {
+func (c *call) acknowledge(f *sessionFile) heartbeatAck {
 	c.expectHeartbeat(f)
-	c.guardServicesOf(f)
-	return renewal{Session: c.Session, TTLms: f.TTLms, LastsMs: f.Lasts().Milliseconds()}
+	c.reapServicesOf(f)
+	return heartbeatAck{Session: c.Session, TTLms: f.TTLms, LastsMs: f.Lasts().Milliseconds()}
 }
 
 // openSession serves POST /v1/sessions.
@@ -61,7 +61,7 @@ func (c *call) openSession() (int, any, error) {
 	if err := c.commit(client.Txn{If: []client.Cond{client.Missing(f.path)}, Do: []client.Op{f.write()}}); err != nil {
 		return 0, nil, err
 	}
-	return http.StatusCreated, c.renewed(f), nil
+	return http.StatusCreated, c.acknowledge(f), nil
 }
 
 // authorizeSession prepares a request whose path names a session.
@@ -82,11 +82,11 @@ func (c *call) heartbeat() (int, any, error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	return http.StatusOK, c.renewed(f), nil
+	return http.StatusOK, c.acknowledge(f), nil
 }
 
-// closed is the response to DELETE /v1/sessions/ID.
-type closed struct {
+// closeResponse is the response to DELETE /v1/sessions/ID.
+type closeResponse struct {
 	// Released is the number of queue entries and instances that the session had.
 	Released int `json:"released"`
 }
@@ -100,7 +100,7 @@ func (c *call) closeSession() (int, any, error) {
 	for range maxAttempts {
 		released, err := c.deleteSession()
 		if !interfered(err) {
-			return http.StatusOK, closed{released}, err
+			return http.StatusOK, closeResponse{released}, err
 		}
 	}
 	return 0, nil, errContended()
@@ -112,12 +112,12 @@ func (c *call) closeSession() (int, any, error) {
 func (c *call) deleteSession() (released int, err error) {
 	f, err := c.readFile()
 	if errors.Is(err, client.ErrNotExist) {
-		return 0, line.RemoveEntries(c.ctx, c.st, c.Session)
+		return 0, lockqueue.RemoveEntries(c.ctx, c.st, c.Session)
 	}
 	if err != nil {
 		return 0, err
 	}
-	entries, err := line.EntriesOf(c.ctx, c.st, c.Session, "")
+	entries, err := lockqueue.EntriesOf(c.ctx, c.st, c.Session, "")
 	if err != nil {
 		return 0, err
 	}
@@ -139,10 +139,10 @@ func (c *call) deleteSession() (released int, err error) {
 	}
 	c.changed = true
 	if len(entries) > closeBatch {
-		err = line.RemoveEntries(c.ctx, c.st, c.Session)
+		err = lockqueue.RemoveEntries(c.ctx, c.st, c.Session)
 	}
 	for _, e := range entries {
-		_ = line.Tidy(c.ctx, c.st, e.Name()) // the sweep tries again
+		_ = lockqueue.Tidy(c.ctx, c.st, e.Name()) // the sweep tries again
 	}
 	return len(entries) + len(f.Instances), err
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/internal/format/livestate"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
@@ -46,13 +46,13 @@ func Sweep(ctx context.Context, st session.Store, due func() bool) {
 func endSessions(ctx context.Context, st session.Store) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	suspects := tasks[suspect]{ctx: ctx, wg: &wg}
-	var seen map[string]sighting
+	suspects := taskSet[expiryCheck]{ctx: ctx, wg: &wg}
+	var seen map[string]sessionObservation
 	for {
 		list, _ := recipe.List(ctx, st, livestate.SessionGlob())
-		seen = sightings(list, seen)
+		seen = observeSessions(list, seen)
 		for _, id := range quietSessions(ctx, st, list, seen) {
-			suspects.keep(id, 2*session.MaxTTL, func() suspect { return suspect{st, id} })
+			suspects.keepRunning(id, 2*session.MaxTTL, func() expiryCheck { return expiryCheck{st, id} })
 		}
 		if sleep.For(ctx, quietTime) != nil {
 			return
@@ -60,25 +60,25 @@ func endSessions(ctx context.Context, st session.Store) {
 	}
 }
 
-// A suspect is a session that is watched until it sends a heartbeat or expires.
-type suspect struct {
+// A expiryCheck is a session that is watched until it sends a heartbeat or expires.
+type expiryCheck struct {
 	st session.Store
 	id string
 }
 
-func (s suspect) run(ctx context.Context) { _, _ = session.Challenge(ctx, s.st, s.id) }
+func (e expiryCheck) run(ctx context.Context) { _, _ = session.Challenge(ctx, e.st, e.id) }
 
-// A sighting is the rev of a session, and the time for which the lists have shown that rev.
-type sighting struct {
+// A sessionObservation is the rev of a session, and the time for which the lists have shown that rev.
+type sessionObservation struct {
 	rev   int64
 	quiet time.Duration
 }
 
-// sightings returns a sighting for each path in list, given the result for the previous list.
-func sightings(list []client.File, before map[string]sighting) map[string]sighting {
-	seen := make(map[string]sighting, len(list))
+// observeSessions returns a sighting for each path in list, given the result for the previous list.
+func observeSessions(list []client.File, before map[string]sessionObservation) map[string]sessionObservation {
+	seen := make(map[string]sessionObservation, len(list))
 	for _, f := range list {
-		s := sighting{rev: f.Rev}
+		s := sessionObservation{rev: f.Rev}
 		if last := before[f.Path]; last.rev == f.Rev {
 			s.quiet = last.quiet + quietTime
 		}
@@ -90,7 +90,7 @@ func sightings(list []client.File, before map[string]sighting) map[string]sighti
 // quietSessions returns the ids of the sessions that can expire, and have been quiet for maxQuiet,
 // or for more than a sixth of their TTL. That spares most live sessions with long TTLs, and still
 // ends a dead one within 2*quietTime and 1.2 TTL. It omits the current sessions of Redis agents.
-func quietSessions(ctx context.Context, st session.Store, list []client.File, seen map[string]sighting) (ids []string) {
+func quietSessions(ctx context.Context, st session.Store, list []client.File, seen map[string]sessionObservation) (ids []string) {
 	var agents []string
 	for _, f := range list {
 		quiet := seen[f.Path].quiet
@@ -136,7 +136,7 @@ func withoutAgents(ctx context.Context, st session.Store, ids []string) []string
 // Instances of services go a third at a time.
 func deleteLeftovers(ctx context.Context, st session.Store) (more bool) {
 	w := &writeRecorder{Store: st}
-	err := errors.Join(owned.DeleteOrphans(ctx, w), line.DeleteUnused(ctx, st))
+	err := errors.Join(owned.DeleteOrphans(ctx, w), lockqueue.DeleteUnused(ctx, st))
 	return w.wrote || recipe.Transient(err)
 }
 

@@ -154,7 +154,7 @@ func TestTidyingDelaysNoExpiry(t *testing.T) {
 		for i := range 100 {
 			st.Set(fmt.Sprintf("/lock/order/%d/conf", i), `{"v":1,"mode":"mutex","limit":1}`)
 		}
-		go Sweep(t.Context(), slowLocks{st.Client()}, func() bool { return true })
+		go Sweep(t.Context(), slowLockStore{st.Client()}, func() bool { return true })
 		synctest.Sleep(sweepInterval + time.Second)
 		dead := session.PathOf(strings.Repeat("d", 32))
 		st.Set(dead, `{"v":1,"ttl_ms":15000}`)
@@ -171,10 +171,10 @@ func TestTidyingDelaysNoExpiry(t *testing.T) {
 
 const slowWrite = 5 * time.Minute
 
-// slowLocks delays each write to a lock by slowWrite.
-type slowLocks struct{ session.Store }
+// slowLockStore delays each write to a lock by slowWrite.
+type slowLockStore struct{ session.Store }
 
-func (s slowLocks) Txn(ctx context.Context, t client.Txn) (int64, error) {
+func (s slowLockStore) Txn(ctx context.Context, t client.Txn) (int64, error) {
 	if strings.HasPrefix(t.Do[0].Path, "/lock/") && sleep.For(ctx, slowWrite) != nil {
 		return 0, ctx.Err()
 	}

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// turn is the response that describes the caller's entry.
-type turn struct {
-	renewal
+// turnResponse is the response that describes the caller's entry.
+type turnResponse struct {
+	heartbeatAck
 	Held  bool   `json:"held"`
 	Token int64  `json:"token"`
 	Path  string `json:"path"`
@@ -33,19 +33,19 @@ type turn struct {
 // that rev. It may rely on the lock until lasts_ms after it first sent its last
 // acknowledged heartbeat. This is the deadline of package session, so
 // client/session/SAFETY.md applies.
-func (c *call) awaitTurn(r renewal, own *line.Entry, wait time.Duration) (int, any, error) {
+func (c *call) awaitTurn(r heartbeatAck, own *lockqueue.Entry, wait time.Duration) (int, any, error) {
 	start := time.Now()
 	p, err := c.locate(own)
 	if err != nil {
 		return 0, nil, err
 	}
-	t := turn{renewal: r, Token: p.own.Rev, Path: p.own.Path}
+	t := turnResponse{heartbeatAck: r, Token: p.own.Rev, Path: p.own.Path}
 	if p.holds {
 		return c.grant(t, p)
 	}
-	if !p.calm {
+	if !p.frontIsAlive {
 		c.watchSessions(p.ahead, p.conf.Limit)
-		overdue, _ := line.Overdue(c.ctx, c.st, c.Session, p.ahead, p.conf.Limit) // only a hint
+		overdue, _ := lockqueue.Overdue(c.ctx, c.st, c.Session, p.ahead, p.conf.Limit) // only a hint
 		t.Overdue = len(overdue) > 0
 	}
 	if t.Overdue {
@@ -68,17 +68,17 @@ func (c *call) awaitTurn(r renewal, own *line.Entry, wait time.Duration) (int, a
 	return c.grant(t, p)
 }
 
-// position describes the caller's entry, according to a listing.
-type position struct {
-	own   line.Entry
-	conf  line.Conf
-	ahead []line.Entry // may lack the newest arrivals, unless own is shared
-	holds bool
-	calm  bool // see listing
+// entryPosition describes the caller's entry, according to a listing.
+type entryPosition struct {
+	own          lockqueue.Entry
+	conf         lockqueue.Conf
+	ahead        []lockqueue.Entry // may lack the newest arrivals, unless own is shared
+	holds        bool
+	frontIsAlive bool // see listing
 }
 
 // locate returns the position of the caller's entry, which it reads if own is nil.
-func (c *call) locate(own *line.Entry) (p position, err error) {
+func (c *call) locate(own *lockqueue.Entry) (p entryPosition, err error) {
 	if own == nil {
 		if own, err = c.ownEntry(); err != nil {
 			return p, err
@@ -91,7 +91,7 @@ func (c *call) locate(own *line.Entry) (p position, err error) {
 	if err != nil {
 		return p, err
 	}
-	p = position{own: *own, conf: l.Conf, ahead: l.ahead(*own), calm: l.calm}
+	p = entryPosition{own: *own, conf: l.Conf, ahead: l.ahead(*own), frontIsAlive: l.frontIsAlive}
 	switch {
 	case l.has(*own):
 		p.holds = len(p.ahead) < p.conf.Limit
@@ -100,7 +100,7 @@ func (c *call) locate(own *line.Entry) (p position, err error) {
 		return p, c.entryOrSessionLost()
 	}
 	// The queue may have emptied since the listing, and have another limit now.
-	p.conf, err = line.ReadConf(c.ctx, c.st, c.name)
+	p.conf, err = lockqueue.ReadConf(c.ctx, c.st, c.name)
 	p.conf.Limit = max(p.conf.Limit, 1)
 	if errors.Is(err, client.ErrNotExist) {
 		err = nil // as in line.Read
@@ -110,7 +110,7 @@ func (c *call) locate(own *line.Entry) (p position, err error) {
 
 // awaitAhead waits until the entry holds the lock, or until the deadline. It returns the number
 // of entries that it waits for. The error wraps client.ErrRevMismatch if the entry is gone.
-func (c *call) awaitAhead(p position, deadline time.Time) (int, error) {
+func (c *call) awaitAhead(p entryPosition, deadline time.Time) (int, error) {
 	if p.own.Shared {
 		// No glob matches only the writers. The last one usually leaves last.
 		for left := len(p.ahead); left > 0; left-- {
@@ -128,20 +128,20 @@ func (c *call) awaitAhead(p position, deadline time.Time) (int, error) {
 			return len(p.ahead), err
 		}
 	}
-	request := awaitOlder(p.own, line.Root+"/"+c.name+"/e/*")
+	request := awaitOlder(p.own, lockqueue.Root+"/"+c.name+"/e/*")
 	request.AtMost = p.conf.Limit - 1
 	return c.await(request, deadline)
 }
 
 // awaitOlder returns the request to wait for the files that match glob and are older than own.
 // It has no condition on the session, because each heartbeat would wake all its waiters.
-func awaitOlder(own line.Entry, glob string) client.Await {
+func awaitOlder(own lockqueue.Entry, glob string) client.Await {
 	return client.Await{Glob: glob, Before: own.Rev, If: []client.Cond{client.Unchanged(own.Path, own.Rev)}}
 }
 
 // awaitAny waits until an entry of list leaves. It reports whether all remain at the deadline.
 // The error wraps client.ErrRevMismatch if own has left, or an entry of list other than the first.
-func (c *call) awaitAny(own line.Entry, list []line.Entry, deadline time.Time) (remain bool, err error) {
+func (c *call) awaitAny(own lockqueue.Entry, list []lockqueue.Entry, deadline time.Time) (remain bool, err error) {
 	request := awaitOlder(own, list[0].Path)
 	for _, e := range list[1:] {
 		request.If = append(request.If, client.Unchanged(e.Path, e.Rev))
@@ -167,9 +167,9 @@ func (c *call) await(request client.Await, deadline time.Time) (int, error) {
 }
 
 // grant responds to a caller whose entry holds the lock, if its session still exists.
-func (c *call) grant(t turn, p position) (int, any, error) {
+func (c *call) grant(t turnResponse, p entryPosition) (int, any, error) {
 	_, err := c.readSession()
-	if err == nil && p.conf.Mode == line.ElectionMode {
+	if err == nil && p.conf.Mode == lockqueue.ElectionMode {
 		err = c.announce(p.own)
 	}
 	t.Held = true
@@ -186,6 +186,6 @@ func (c *call) entryOrSessionLost() error {
 }
 
 func (c *call) entryLost() error {
-	path, _ := line.Spec{Name: c.name}.EntryPath(c.Session, c.Place) // checked by authorizeEntry
+	path, _ := lockqueue.Spec{Name: c.name}.EntryPath(c.Session, c.Place) // checked by authorizeEntry
 	return newError(doozerpb.Code_NOENT, path, "place %d of the session is not in the queue of %s: join it with PUT", c.Place, c.name)
 }

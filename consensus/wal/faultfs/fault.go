@@ -2,8 +2,8 @@ package faultfs
 
 import "errors"
 
-// ErrPower is returned by all operations after a power cut.
-var ErrPower = errors.New("faultfs: power is cut")
+// ErrPowerCut is returned by all operations after a power cut.
+var ErrPowerCut = errors.New("faultfs: power is cut")
 
 // OpKind is the kind of an operation.
 type OpKind uint8
@@ -62,13 +62,13 @@ func (m *MemFS) SetFault(fn func(Op) error) {
 }
 
 // CutAfter returns a fault function that simulates a power cut. After n successful
-// changes it fails the next one, and then all operations, with ErrPower. It is not
+// changes it fails the next one, and then all operations, with ErrPowerCut. It is not
 // safe for concurrent use.
 func CutAfter(n int) func(Op) error {
 	return func(op Op) error {
 		if n <= 0 && (op.Kind.Changes() || n < 0) {
 			n = -1
-			return ErrPower
+			return ErrPowerCut
 		}
 		if op.Kind.Changes() {
 			n--

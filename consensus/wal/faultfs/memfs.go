@@ -29,14 +29,14 @@ func newInode() *inode {
 	return &inode{now: map[int64]*sector{}, synced: map[int64]*sector{}, dirty: map[int64]bool{}}
 }
 
-// change is an unsynced directory operation, which may remove one name and add
+// dirChange is an unsynced directory operation, which may remove one name and add
 // another.
-type change struct {
+type dirChange struct {
 	dir, remove, add string
 	node             *inode
 }
 
-func apply(names map[string]*inode, c change) {
+func apply(names map[string]*inode, c dirChange) {
 	if c.remove != "" {
 		delete(names, c.remove)
 	}
@@ -50,7 +50,7 @@ type MemFS struct {
 	mu      sync.Mutex
 	now     map[string]*inode // what a program sees
 	synced  map[string]*inode // what is on the disk
-	changes []change          // the difference between synced and now, in order
+	changes []dirChange       // the difference between synced and now, in order
 	fault   func(Op) error
 	count   int // number of operations so far
 }
@@ -242,7 +242,7 @@ func (m *MemFS) Create(name string) (wal.File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := newInode()
-	m.change(change{dir: filepath.Dir(name), add: name, node: n})
+	m.change(dirChange{dir: filepath.Dir(name), add: name, node: n})
 	return &file{fs: m, name: name, node: n}, nil
 }
 
@@ -270,7 +270,7 @@ func (m *MemFS) Remove(name string) error {
 	if m.now[name] == nil {
 		return missing("remove", name)
 	}
-	m.change(change{dir: filepath.Dir(name), remove: name})
+	m.change(dirChange{dir: filepath.Dir(name), remove: name})
 	return nil
 }
 
@@ -288,12 +288,12 @@ func (m *MemFS) Rename(oldname, newname string) error {
 	if filepath.Dir(oldname) != filepath.Dir(newname) {
 		return fmt.Errorf("faultfs: rename %s to another directory", oldname)
 	}
-	m.change(change{dir: filepath.Dir(newname), remove: oldname, add: newname, node: n})
+	m.change(dirChange{dir: filepath.Dir(newname), remove: oldname, add: newname, node: n})
 	return nil
 }
 
 // change applies a directory operation to what programs see. The caller holds mu.
-func (m *MemFS) change(c change) {
+func (m *MemFS) change(c dirChange) {
 	apply(m.now, c)
 	m.changes = append(m.changes, c)
 }

@@ -138,10 +138,10 @@ func TestFaults(t *testing.T) {
 	if _, err := m.ReadDir("/d"); err != nil {
 		t.Errorf("read before the cut: %v", err)
 	}
-	if err := f.Datasync(); err != faultfs.ErrPower {
+	if err := f.Datasync(); err != faultfs.ErrPowerCut {
 		t.Errorf("sync after the cut: %v", err)
 	}
-	if _, err := m.Open("/d/a"); err != faultfs.ErrPower {
+	if _, err := m.Open("/d/a"); err != faultfs.ErrPowerCut {
 		t.Errorf("open after the cut: %v", err)
 	}
 	m.SetFault(nil)

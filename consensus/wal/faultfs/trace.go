@@ -19,14 +19,14 @@ const TraceCalls = "openat,write,pwrite64,fdatasync,fsync,ftruncate,fallocate,re
 
 // TraceOp is a system call of a real process that changed something.
 type TraceOp struct {
-	Call string
-	Path string // path of the file, or the old name of a rename
-	To   string // new name of a rename
-	Off  int64
-	Size int64 // size argument of ftruncate and fallocate
-	Data []byte
-	Made bool // openat had O_CREAT or O_TRUNC
-	Cut  bool // openat had O_TRUNC
+	Call      string
+	Path      string // path of the file, or the old name of a rename
+	To        string // new name of a rename
+	Off       int64
+	Size      int64 // size argument of ftruncate and fallocate
+	Data      []byte
+	Creates   bool // openat had O_CREAT or O_TRUNC
+	Truncates bool // openat had O_TRUNC
 }
 
 // String returns the call without its data.
@@ -116,9 +116,9 @@ func parseCall(text string) (op TraceOp, ok bool, err error) {
 		}
 		flags := args[strs[0][1]:]
 		op.Path = str(0)
-		op.Cut = strings.Contains(flags, "O_TRUNC")
-		op.Made = op.Cut || strings.Contains(flags, "O_CREAT")
-		return op, op.Made, nil
+		op.Truncates = strings.Contains(flags, "O_TRUNC")
+		op.Creates = op.Truncates || strings.Contains(flags, "O_CREAT")
+		return op, op.Creates, nil
 	case "write", "pwrite64":
 		if len(strs) != 1 || strings.HasPrefix(args[strs[0][1]:], "...") {
 			return op, false, errTrace
@@ -186,7 +186,7 @@ func (m *MemFS) Replay(op TraceOp, dir string) error {
 	there := err == nil
 	switch op.Call {
 	case "openat":
-		if !there || op.Cut {
+		if !there || op.Truncates {
 			_, err := m.Create(op.Path)
 			return err
 		}

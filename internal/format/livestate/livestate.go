@@ -26,7 +26,7 @@ type Kind int
 const (
 	None          Kind = iota // not live state
 	Sessions                  // client/session
-	Locks                     // client/session/line
+	Locks                     // client/session/lockqueue
 	Services                  // client/registry
 	Barriers                  // client/barrier
 	FlagGroups                // client/flags

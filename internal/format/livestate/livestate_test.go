@@ -71,7 +71,7 @@ func TestKindOf(t *testing.T) {
 			redis.Cmd():         encode(t, failover.Cmd{}),
 			redis.Node("a"):     encode(t, failover.Node{}),
 			redis.Stat("a"):     encode(t, failover.Stat{}),
-			redis.Held("a"):     encode(t, failover.Held{}),
+			redis.Floor("a"):    encode(t, failover.Position{}),
 			redis.Bid(7, "a"):   encode(t, failover.Bid{}),
 			redis.Hist(7):       encode(t, failover.Hist{}),
 			redis.Spare("conf"): "   ",

@@ -5,18 +5,18 @@ import (
 	"sync"
 )
 
-// need describes ordinary files that a running recipe can't do without. Undo may change their
+// requiredFiles describes ordinary files that a running recipe can't do without. Undo may change their
 // values, but does not delete them while the recipe is in use.
-type need struct {
+type requiredFiles struct {
 	Path *regexp.Regexp
 	// By is the path of the live state that shows that the recipe is in use. $1 stands for
 	// the first group of Path.
 	By string
 }
 
-var needs = sync.OnceValue(func() []need {
+var needs = sync.OnceValue(func() []requiredFiles {
 	const register = "/redis/$1/master"
-	return []need{
+	return []requiredFiles{
 		{regexp.MustCompile(`^/redis/([^/]+)/conf$`), register},
 		{regexp.MustCompile(`^/redis-secret/([^/]+)$`), register},
 	}

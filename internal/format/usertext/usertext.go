@@ -69,16 +69,16 @@ func NewReader(r io.Reader) (io.Reader, error) {
 	}
 	decoder := unicode.BOMOverride(transform.Nop)
 	if mark := string(head); mark == "\xff\xfe" || mark == "\xfe\xff" {
-		decoder = transform.Chain(decoder, intact{})
+		decoder = transform.Chain(decoder, utf16Checker{})
 	}
 	return transform.NewReader(in, decoder), nil
 }
 
-// intact fails at the character with which x/text replaces damaged UTF-16, and at the zero with
+// utf16Checker fails at the character with which x/text replaces damaged UTF-16, and at the zero with
 // which the text begins if the mark was that of UTF-32.
-type intact struct{ transform.NopResetter }
+type utf16Checker struct{ transform.NopResetter }
 
-func (intact) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+func (utf16Checker) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
 	if bytes.ContainsAny(src, "\ufffd\x00") {
 		return 0, 0, errors.New("the input is truncated or invalid UTF-16, or UTF-32: save it as UTF-8")
 	}

@@ -161,8 +161,8 @@ func TestListen(t *testing.T) {
 	}
 }
 
-// byName dials addresses whose hosts say what happens.
-type byName struct{ open atomic.Int32 }
+// scriptedDialer dials addresses whose hosts say what happens.
+type scriptedDialer struct{ open atomic.Int32 }
 
 type countedConn struct {
 	net.Conn
@@ -174,7 +174,7 @@ func (c countedConn) Close() error {
 	return nil
 }
 
-func (d *byName) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
+func (d *scriptedDialer) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
 	switch addr {
 	case "refuses:1":
 		return nil, syscall.ECONNREFUSED
@@ -216,7 +216,7 @@ func TestDial(t *testing.T) {
 			defer c.Close()
 			ctx, cancel := context.WithTimeout(t.Context(), row.timeout)
 			defer cancel()
-			d := new(byName)
+			d := new(scriptedDialer)
 			began := time.Now()
 			conn, err := c.Dial(ctx, d, "host:1")
 			if took := time.Since(began); !errors.Is(err, row.want) || took != row.after {
@@ -238,7 +238,7 @@ func TestSparesAreLookedUpOnce(t *testing.T) {
 		c := Cache{Resolver: s, Spares: []string{"a:1", "b:1", "192.0.2.1:1"}}
 		defer c.Close()
 		for range 2 {
-			if _, err := c.Dial(t.Context(), new(byName), "a:1"); err != nil {
+			if _, err := c.Dial(t.Context(), new(scriptedDialer), "a:1"); err != nil {
 				t.Fatal(err)
 			}
 			synctest.Wait()
@@ -247,7 +247,7 @@ func TestSparesAreLookedUpOnce(t *testing.T) {
 			t.Errorf("%d lookups, want two of a and one of b", n)
 		}
 		*s = server{err: &net.DNSError{Err: "server misbehaving"}}
-		if _, err := c.Dial(t.Context(), new(byName), "b:1"); err != nil {
+		if _, err := c.Dial(t.Context(), new(scriptedDialer), "b:1"); err != nil {
 			t.Errorf("without a name server: %v", err)
 		}
 	})

@@ -53,7 +53,7 @@ func (d *Dir) Pipe(size int64) (*Pipe, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoRoom, err)
 	}
-	p := &Pipe{dir: d, file: f, size: size, out: wholefile.Paced{File: f}}
+	p := &Pipe{dir: d, file: f, size: size, out: wholefile.PacedWriter{File: f}}
 	p.changed.L = &p.mu
 	p.encrypt, p.decrypt = newCiphers()
 	d.pipes = append(d.pipes, p)
@@ -122,7 +122,7 @@ type Pipe struct {
 	// Owned by the writer.
 	encrypt cipher.Stream
 	buf     []byte
-	out     wholefile.Paced
+	out     wholefile.PacedWriter
 
 	// Owned by the reader.
 	decrypt cipher.Stream

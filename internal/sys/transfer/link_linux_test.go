@@ -38,10 +38,10 @@ func await(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// stuck is a body whose first write never completes, like one to a full kernel buffer.
-type stuck struct{ conn net.Conn }
+// stuckBody is a body whose first write never completes, like one to a full kernel buffer.
+type stuckBody struct{ conn net.Conn }
 
-func (s stuck) Write(p []byte) (int, error) {
+func (s stuckBody) Write(p []byte) (int, error) {
 	for {
 		if _, err := s.conn.Write(p); err != nil {
 			return 0, err
@@ -58,7 +58,7 @@ func TestReadingClientIsNotStalled(t *testing.T) {
 		t.Error("a connection without waiting bytes is draining")
 	}
 	w := httptest.NewRecorder()
-	r := NewResponse(WithLink(t.Context(), wrapped), w, stuck{server}, time.Hour)
+	r := NewResponse(WithLink(t.Context(), wrapped), w, stuckBody{server}, time.Hour)
 	go r.Write(make([]byte, writeBytes)) // ends with the connection
 
 	await(t, "the response is stalled", func() bool { return r.Stalled(stall) })

@@ -7,14 +7,14 @@ import "os"
 // election timeout.
 const PaceBytes = 8 << 20
 
-// Paced writes to a file, and syncs it after every PaceBytes.
-type Paced struct {
+// PacedWriter writes to a file, and syncs it after every PaceBytes.
+type PacedWriter struct {
 	File     *os.File
 	unsynced int
 }
 
 // Write implements io.Writer.
-func (p *Paced) Write(b []byte) (int, error) {
+func (p *PacedWriter) Write(b []byte) (int, error) {
 	n, err := p.File.Write(b)
 	p.unsynced += n
 	if err != nil || p.unsynced < PaceBytes {

@@ -24,15 +24,15 @@ type overloadedError struct{ refusal *doozerpb.Error }
 
 func (e *overloadedError) Error() string { return e.refusal.Message }
 
-// memory counts a plan in the caller's quota. It is safe for concurrent use.
-type memory struct {
+// planMemory counts a plan in the caller's quota. It is safe for concurrent use.
+type planMemory struct {
 	mu    sync.Mutex // guards the fields below
-	hold  quota.Hold
+	hold  quota.RequestHold
 	bytes int
 	err   error // of the first refusal; a plan can't go on after it
 }
 
-func (m *memory) reserve(bytes int) error {
+func (m *planMemory) reserve(bytes int) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.err != nil {
@@ -47,7 +47,7 @@ func (m *memory) reserve(bytes int) error {
 	return m.err
 }
 
-func (m *memory) release() {
+func (m *planMemory) release() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.hold.Release()

@@ -24,16 +24,16 @@ type response struct {
 	Notes   []string `json:"notes,omitempty"`
 	// Partial reports that the steps may cover only some of the requested files.
 	Partial bool `json:"partial,omitempty"`
-	// Harmless reports that the lost changes need no warning. See undo.Losses.Harmless.
+	// Harmless reports that the lost changes need no warning. See undo.OverwrittenChanges.Harmless.
 	Harmless bool     `json:"harmless,omitempty"`
 	Refusal  *refusal `json:"refusal,omitempty"`
-	// Guard is a directory in which nothing may have changed since a rev. It replaces the
+	// DirCondition is a directory in which nothing may have changed since a rev. It replaces the
 	// conditions on the files below it.
-	Guard *guard `json:"guard,omitempty"`
-	steps []step
+	DirCondition *dirCondition `json:"guard,omitempty"`
+	steps        []step
 }
 
-type guard struct {
+type dirCondition struct {
 	Path string `json:"path"`
 	Rev  int64  `json:"rev"`
 }
@@ -47,12 +47,12 @@ type step struct {
 	Check bool   `json:"check,omitempty"`
 	Del   bool   `json:"del,omitempty"`
 	Value []byte `json:"value_base64,omitempty"`
-	// Lost has the later changes that the step discards, oldest first.
-	Lost []change `json:"lost,omitempty"`
+	// Overwritten has the later changes that the step discards, oldest first.
+	Overwritten []overwrittenChange `json:"lost,omitempty"`
 }
 
-// change is undo.Change.
-type change struct {
+// overwrittenChange is undo.Change.
+type overwrittenChange struct {
 	Rev     int64     `json:"rev"`
 	Time    time.Time `json:"time"`
 	Author  string    `json:"author"`
@@ -76,10 +76,10 @@ const (
 	offerCommand offer = "command" // use the command line
 )
 
-// partError is the refusal of a plan that the caller can have in part.
-type partError refusal
+// offerError is the refusal of a plan that the caller can have in part.
+type offerError refusal
 
-func (e *partError) Error() string { return e.Text }
+func (e *offerError) Error() string { return e.Text }
 
 // omit adds notes about files that r leaves out.
 func (r *response) omit(notes ...string) {
@@ -92,12 +92,12 @@ func (r *response) refuse(err error) {
 	r.Notes = nil
 	r.Refusal = &refusal{Text: err.Error()}
 	refused, _ := errors.AsType[*undo.Refusal](err)
-	switch part, isPart := errors.AsType[*partError](err); {
+	switch part, isPart := errors.AsType[*offerError](err); {
 	case isPart:
 		r.Refusal.Offer = part.Offer
 	case refused != nil && (refused.Cause == undo.MayHideFiles || refused.Cause == undo.OnlyAPart):
 		r.Refusal.Offer = offerMine
-	case refused != nil && (refused.Cause == undo.LostChanges || refused.Cause == undo.LostVersion):
+	case refused != nil && (refused.Cause == undo.ChangesNotInHistory || refused.Cause == undo.VersionNotInHistory):
 		r.Refusal.Text += "; to get single files back, restore them from their history"
 	case errors.Is(err, errTooLarge), errors.Is(err, tree.ErrNeedsBatches):
 		r.Refusal = &refusal{"this change is too large for the page", offerCommand}
@@ -107,14 +107,14 @@ func (r *response) refuse(err error) {
 }
 
 // setSteps describes txn, which carries out plan.
-func (r *response) setSteps(plan tree.Plan, txn client.Txn, lost undo.Losses) {
+func (r *response) setSteps(plan tree.Plan, txn client.Txn, lost undo.OverwrittenChanges) {
 	index := make(map[string]int, len(txn.Do))
 	r.steps = make([]step, len(txn.Do))
 	for i, op := range txn.Do {
 		index[op.Path] = i
 		r.steps[i] = step{Path: op.Path, Del: op.Del, Value: op.Value}
 		for _, c := range lost[op.Path] {
-			r.steps[i].Lost = append(r.steps[i].Lost, change{c.Rev, c.Time, c.Author, c.Message, c.Del, c.Earlier})
+			r.steps[i].Overwritten = append(r.steps[i].Overwritten, overwrittenChange{c.Rev, c.Time, c.Author, c.Message, c.Del, c.Earlier})
 		}
 	}
 	for _, d := range plan {

@@ -18,10 +18,10 @@ func TestRefusalOffers(t *testing.T) {
 		err  error
 		want offer
 	}{
-		{&partError{"two files have gaps", offerPartial}, offerPartial},
+		{&offerError{"two files have gaps", offerPartial}, offerPartial},
 		{&undo.Refusal{Cause: undo.MayHideFiles}, offerMine},
 		{&undo.Refusal{Cause: undo.OnlyAPart}, offerMine},
-		{&undo.Refusal{Cause: undo.LostChanges}, ""},
+		{&undo.Refusal{Cause: undo.ChangesNotInHistory}, ""},
 		{fmt.Errorf("walk: %w", errTooLarge), offerCommand},
 		{tree.ErrNeedsBatches, offerCommand},
 		{context.DeadlineExceeded, offerCommand},
@@ -47,7 +47,7 @@ func TestResponseHasTransaction(t *testing.T) {
 	}
 	var r response
 	r.omit("left out /c")
-	r.setSteps(plan, txn, undo.Losses{"/b": {{Rev: 7, Author: "bob"}}})
+	r.setSteps(plan, txn, undo.OverwrittenChanges{"/b": {{Rev: 7, Author: "bob"}}})
 	var out strings.Builder
 	r.write(&out)
 

@@ -33,21 +33,21 @@ import (
 // timeout limits the wait for a turn and the reads of a plan. The page waits a little longer.
 const timeout = 10 * time.Second
 
-// maxLosses is more than people read. The changes of a program could fill many megabytes.
-const maxLosses = 10_000
+// maxOverwritten is more than people read. The changes of a program could fill many megabytes.
+const maxOverwritten = 10_000
 
 // Planner serves the plans of a node.
-type Planner struct{ Node server.Local }
+type Planner struct{ Node server.InProcessAPI }
 
 // Plan writes the plan for req to w, as JSON. It writes nothing if it returns an error, which is
 // a gRPC error.
 func (p Planner) Plan(ctx context.Context, req httpapi.PlanRequest, w io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	share := p.Node.Gate().ShareOf(ctx)
-	memory := &memory{hold: share.NewHold()}
+	share := p.Node.Admission().ShareOf(ctx)
+	memory := &planMemory{hold: share.NewRequestHold()}
 	defer memory.release()
-	j := &job{PlanRequest: req, planner: undo.Planner{Timeout: timeout, Live: undo.NoLiveState, MaxLosses: maxLosses}}
+	j := &planJob{PlanRequest: req, planner: undo.Planner{Timeout: timeout, Live: undo.NoLiveState, MaxOverwritten: maxOverwritten}}
 	j.out.Revs = tree.Revs(req.Undo).String()
 	var err error
 	if refusal := share.PlanInTurn(ctx, func() { err = p.run(ctx, j, memory) }); refusal != nil {
@@ -67,7 +67,7 @@ func (p Planner) Plan(ctx context.Context, req httpapi.PlanRequest, w io.Writer)
 }
 
 // run connects j to the node as the caller of ctx, and makes its plan.
-func (p Planner) run(ctx context.Context, j *job, memory *memory) error {
+func (p Planner) run(ctx context.Context, j *planJob, memory *planMemory) error {
 	if err := memory.reserve(clientBytes); err != nil {
 		return err
 	}
@@ -85,9 +85,9 @@ func (p Planner) run(ctx context.Context, j *job, memory *memory) error {
 	if wanted := slices.Max(append([]int64{j.To}, j.Undo...)); wanted > rev {
 		return fmt.Errorf("rev %d is in the future: the store is only at rev %d", wanted, rev)
 	}
-	j.now = tree.Moment{DB: db, Rev: rev, Reserve: memory.reserve}
-	permit := p.Node.Gate().Permit(ctx)
-	j.mayWrite = func(path string) bool { return permit.Write(path) == nil }
+	j.now = tree.StateAt{DB: db, Rev: rev, Reserve: memory.reserve}
+	permit := p.Node.Admission().Permit(ctx)
+	j.mayWrite = func(path string) bool { return permit.CheckWrite(path) == nil }
 	switch {
 	case j.Undo != nil:
 		return j.undo(ctx)
@@ -98,17 +98,17 @@ func (p Planner) run(ctx context.Context, j *job, memory *memory) error {
 	return err
 }
 
-// job makes one plan.
-type job struct {
+// planJob makes one plan.
+type planJob struct {
 	httpapi.PlanRequest
 	planner  undo.Planner
-	now      tree.Moment
+	now      tree.StateAt
 	mayWrite func(path string) bool
 	out      response
 }
 
-func (j *job) undo(ctx context.Context) error {
-	opts := undo.Options{Whole: true, Mine: j.Mine}
+func (j *planJob) undo(ctx context.Context) error {
+	opts := undo.Options{AllParts: true, AcceptHidden: j.Mine}
 	if j.Path != "" {
 		opts.Only = []string{j.Path}
 	}
@@ -118,26 +118,26 @@ func (j *job) undo(ctx context.Context) error {
 		err = j.planner.NoteDeleted(ctx, j.now, u, j.Path)
 	}
 	if err == nil {
-		err = j.finish(ctx, u.Result, u.Lost, tree.Guard{})
+		err = j.finish(ctx, u.Result, u.Overwritten, tree.DirCondition{})
 	}
 	j.out.Message = marks.OfUndo(j.out.Revs, j.out.Partial)
 	return err
 }
 
-func (j *job) revert(ctx context.Context) error {
+func (j *planJob) revert(ctx context.Context) error {
 	db := j.now.DB
-	was := tree.Moment{DB: db, Rev: j.To, Skipped: tree.NewSkipped(j.Partial)}
+	was := tree.StateAt{DB: db, Rev: j.To, Skipped: tree.NewSkippedFiles(j.Partial)}
 	r, err := j.planner.Revert(ctx, j.Path, was, j.now)
 	if errors.Is(err, client.ErrTooLate) && !j.Partial {
 		// Without gaps, no other file reaches back further.
 		if gaps, _ := db.Gaps(ctx, fileset.Of(j.Path).Below(), client.AtRev(j.To)); len(gaps) > 0 {
-			return &partError{tree.DescribeGaps(gaps), offerPartial}
+			return &offerError{tree.DescribeGaps(gaps), offerPartial}
 		}
 	}
 	if err != nil {
 		return err
 	}
-	lost, err := r.Lost(ctx)
+	lost, err := r.Overwritten(ctx)
 	if err != nil {
 		return err
 	}
@@ -154,15 +154,15 @@ func (j *job) revert(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if sight.Excepts || was.Skipped.Any() || len(j.Skip) > 0 { // the node would deny the guard, or a busy file would break it
-		r.Guard = tree.Guard{}
+	if sight.HasExceptions || was.Skipped.Any() || len(j.Skip) > 0 { // the node would deny the guard, or a busy file would break it
+		r.DirCondition = tree.DirCondition{}
 	}
-	return j.finish(ctx, r.Result, lost, r.Guard)
+	return j.finish(ctx, r.Result, lost, r.DirCondition)
 }
 
 // noteHidden adds a note if the caller's rule may hide files of j.Path.
-func (j *job) noteHidden(ctx context.Context) (*tree.Sight, error) {
-	sight, err := tree.SightOf(ctx, j.now.DB)
+func (j *planJob) noteHidden(ctx context.Context) (*tree.Visibility, error) {
+	sight, err := tree.VisibilityOf(ctx, j.now.DB)
 	if err == nil && sight.MayHide(j.Path) {
 		j.out.omit(undo.Note{Kind: undo.SkippedExcepted}.String())
 	}
@@ -170,7 +170,7 @@ func (j *job) noteHidden(ctx context.Context) (*tree.Sight, error) {
 }
 
 // finish converts a result to the response.
-func (j *job) finish(ctx context.Context, r undo.Result, lost undo.Losses, g tree.Guard) error {
+func (j *planJob) finish(ctx context.Context, r undo.Result, lost undo.OverwrittenChanges, g tree.DirCondition) error {
 	for _, n := range r.Notes {
 		j.out.Notes = append(j.out.Notes, n.String())
 		j.out.Partial = j.out.Partial || n.Omits()
@@ -191,7 +191,7 @@ func (j *job) finish(ctx context.Context, r undo.Result, lost undo.Losses, g tre
 	if forbidden != nil {
 		text := "you may not write " + undo.FirstAndMore(forbidden)
 		if !j.Mine {
-			return &partError{text, offerMine}
+			return &offerError{text, offerMine}
 		}
 		j.out.omit(text)
 	}
@@ -204,7 +204,7 @@ func (j *job) finish(ctx context.Context, r undo.Result, lost undo.Losses, g tre
 		return err
 	}
 	if guarded {
-		j.out.Guard = &guard{g.Dir, g.Rev}
+		j.out.DirCondition = &dirCondition{g.Dir, g.Rev}
 	}
 	j.out.setSteps(plan, txn, lost)
 	return nil

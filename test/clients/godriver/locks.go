@@ -15,8 +15,8 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 )
 
-// holding is a lock, a leadership or a registration.
-type holding struct {
+// heldResource is a lock, a leadership or a registration.
+type heldResource struct {
 	token   int64
 	release func(context.Context) error
 	valid   func() bool
@@ -25,7 +25,7 @@ type holding struct {
 
 func (d *driver) doWithSession(ctx context.Context, c *client.Client, req request) (response, error) {
 	object, _ := d.objects.Load(req.Of)
-	h, _ := object.(holding)
+	h, _ := object.(heldResource)
 	switch req.Do {
 	case "held":
 		return response{"held": h.valid()}, nil
@@ -52,30 +52,30 @@ func (d *driver) doWithSession(ctx context.Context, c *client.Client, req reques
 	return nil, fmt.Errorf("unknown verb %q", req.Do)
 }
 
-func (d *driver) acquire(ctx context.Context, req request) (holding, error) {
+func (d *driver) acquire(ctx context.Context, req request) (heldResource, error) {
 	if d.command {
 		return d.runCommand(req.Name)
 	}
 	s, err := d.openSession(ctx)
 	if err != nil {
-		return holding{}, err
+		return heldResource{}, err
 	}
 	switch req.Do {
 	case "join":
 		m, err := registry.Join(ctx, s, req.Name, registry.Instance{Addr: req.Addr, Meta: req.Meta})
-		return holding{release: m.Leave}, err
+		return heldResource{release: m.Leave}, err
 	case "lead":
 		l, err := election.Campaign(ctx, s, req.Name, req.Addr)
 		if err != nil {
-			return holding{}, err
+			return heldResource{}, err
 		}
-		return holding{l.Term(), l.Resign, l.Valid, l.Set}, nil
+		return heldResource{l.Term(), l.Resign, l.Valid, l.Set}, nil
 	}
 	l, err := acquireLock(ctx, s, req)
 	if err != nil {
-		return holding{}, err
+		return heldResource{}, err
 	}
-	return holding{l.Token(), l.Release, l.Valid, l.Set}, nil
+	return heldResource{l.Token(), l.Release, l.Valid, l.Set}, nil
 }
 
 func (d *driver) openSession(ctx context.Context) (_ *session.Session, err error) {
@@ -113,7 +113,7 @@ func acquireLock(ctx context.Context, s *session.Session, req request) (*lock.Lo
 }
 
 // runCommand starts "doozer lock" with a command that runs until its stdin is closed.
-func (d *driver) runCommand(name string) (h holding, err error) {
+func (d *driver) runCommand(name string) (h heldResource, err error) {
 	d.mu.Lock()
 	opened := d.opened
 	d.mu.Unlock()

@@ -101,7 +101,7 @@ func newRuleJSON(f client.File) ruleJSON {
 	j.Session = r.Session
 	j.Locks = r.Locks
 	j.Until = r.Until
-	j.Proofs = append(j.Proofs, r.Proofs...)
+	j.Proofs = append(j.Proofs, r.Credentials...)
 	for _, g := range r.Read {
 		j.Read = append(j.Read, g.String())
 	}
@@ -144,7 +144,7 @@ func (c *command) list(ctx context.Context, db *client.Client) error {
 		if t == nil {
 			t = cli.NewTable(c.Stdout, "NAME", ">PROOFS", "MAY")
 		}
-		if err := t.Add(cli.Plain(j.Name), fmt.Sprint(len(j.Proofs)), cli.Plain(j.may())); err != nil {
+		if err := t.Add(cli.Escape(j.Name), fmt.Sprint(len(j.Proofs)), cli.Escape(j.may())); err != nil {
 			return err
 		}
 		c.warnExpiring(j.Name, f.Value)
@@ -289,11 +289,11 @@ whole glob.`,
 func checkRight(may access.Permit, right string, g *store.Glob) *store.Error {
 	switch {
 	case right == "write":
-		return may.Write(g.String())
+		return may.CheckWrite(g.String())
 	case g.Exact():
-		return may.Read(g.String())
+		return may.CheckRead(g.String())
 	}
-	return may.Whole(g)
+	return may.CheckWholeGlob(g)
 }
 
 // warnUnreached names the nodes that may not know a rule's removal: a node without

@@ -67,16 +67,16 @@ func TestArchiveAlive(t *testing.T) {
 	})
 }
 
-// archiving is a store to which a test writes, while it starts and kills archivers.
-type archiving struct {
+// archivedStore is a store to which a test writes, while it starts and kills archivers.
+type archivedStore struct {
 	*clitest.RealStore
 	t   *testing.T
 	dir string
 }
 
-func newArchiving(t *testing.T, flags ...string) *archiving {
+func newArchiving(t *testing.T, flags ...string) *archivedStore {
 	t.Helper()
-	return &archiving{RealStore: clitest.StartRealStore(t, flags...), t: t, dir: filepath.Join(t.TempDir(), "archive")}
+	return &archivedStore{RealStore: clitest.StartRealStore(t, flags...), t: t, dir: filepath.Join(t.TempDir(), "archive")}
 }
 
 // TestRealArchive writes an archive under load and kills its archivers at random
@@ -158,7 +158,7 @@ func TestRealArchiveOutrun(t *testing.T) {
 }
 
 // start starts an archiver.
-func (a *archiving) start() *exec.Cmd {
+func (a *archivedStore) start() *exec.Cmd {
 	cmd := clitest.Command(a.t, "-a", a.URI(), "archive", a.dir, "--every", "500ms", "--keep", "1h")
 	cmd.Stderr = &strings.Builder{}
 	if err := cmd.Start(); err != nil {
@@ -168,7 +168,7 @@ func (a *archiving) start() *exec.Cmd {
 }
 
 // caughtUp waits until the archive contains the current rev.
-func (a *archiving) caughtUp() {
+func (a *archivedStore) caughtUp() {
 	a.t.Helper()
 	rev := a.Rev()
 	clitest.Until(a.Cluster, fmt.Sprintf("the archive has rev %d", rev), func() (bool, string) {
@@ -182,7 +182,7 @@ func (a *archiving) caughtUp() {
 }
 
 // restore restores random revs in this process, and one more with doozerd.
-func (a *archiving) restore() {
+func (a *archivedStore) restore() {
 	t := a.t
 	d, err := archive.Open(a.dir)
 	if err != nil {
@@ -219,7 +219,7 @@ func (a *archiving) restore() {
 }
 
 // look serves the archive at rev, and compares its dump with want.
-func (a *archiving) look(rev int64, want string) {
+func (a *archivedStore) look(rev int64, want string) {
 	t := a.t
 	tmp := a.t.TempDir()
 	bin := clitest.Server(t)
@@ -293,7 +293,7 @@ func treeOf(t *testing.T, st *store.Store) string {
 }
 
 // treeAt describes all files of the running store at rev.
-func (a *archiving) treeAt(rev int64) string {
+func (a *archivedStore) treeAt(rev int64) string {
 	var out strings.Builder
 	for f, err := range a.DB.Walk(a.t.Context(), "/**", client.AtRev(rev)) {
 		if err != nil {

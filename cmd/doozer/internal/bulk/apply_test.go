@@ -407,7 +407,7 @@ func TestDumpDir(t *testing.T) {
 		clitest.Step{Line: "dump --dir '' /copy", Status: cli.StatusUsage}.On(t, n)
 		clitest.Step{Line: "dump --dir none /copy --follow", Status: cli.StatusUsage}.On(t, n)
 		clitest.Step{Line: "dump --dir none /none", Status: cli.StatusNoFile}.On(t, n)
-		if cli.IsFile("none") {
+		if cli.ExistsLocally("none") {
 			t.Error("a failed dump has left its directory")
 		}
 	})

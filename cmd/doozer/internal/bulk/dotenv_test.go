@@ -33,7 +33,7 @@ func TestParseEnv(t *testing.T) {
 		"\ufeffA='ü\r\nb'\r\n":             "ü\nb",
 		"# caf\xe9\rA=b\r":                 "b",
 
-		clitest.Saved("A=ü\n", binary.LittleEndian, true): "ü",
+		clitest.EncodeUTF16("A=ü\n", binary.LittleEndian, true): "ü",
 	} {
 		vars, err := parseEnv([]byte(text))
 		if got, ok := vars["A"]; err != nil || !ok || got != want {

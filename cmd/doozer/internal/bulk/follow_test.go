@@ -18,8 +18,8 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/output"
 )
 
-// copying is a pipeline of dump --follow and load between two stores.
-type copying struct {
+// copyPipeline is a pipeline of dump --follow and load between two stores.
+type copyPipeline struct {
 	t          *testing.T
 	from, to   *clitest.RealStore
 	web        string
@@ -27,10 +27,10 @@ type copying struct {
 	stderr     *output.Buffer
 }
 
-func newCopying(t *testing.T) *copying {
+func newCopying(t *testing.T) *copyPipeline {
 	from := clitest.StartRealStore(t, "--history", "100")
 	to := clitest.StartRealStore(t)
-	p := &copying{t: t, from: from, to: to, web: loopback.Addr(t), stderr: &output.Buffer{}}
+	p := &copyPipeline{t: t, from: from, to: to, web: loopback.Addr(t), stderr: &output.Buffer{}}
 	t.Cleanup(func() {
 		for _, cmd := range []*exec.Cmd{p.dump, p.load} {
 			if cmd != nil {
@@ -45,7 +45,7 @@ func newCopying(t *testing.T) *copying {
 	return p
 }
 
-func (p *copying) start() {
+func (p *copyPipeline) start() {
 	r, w, err := os.Pipe()
 	if err != nil {
 		p.t.Fatal(err)
@@ -66,7 +66,7 @@ func (p *copying) start() {
 
 // stop sends a signal to one of the commands, and checks the exit statuses of both.
 // The status of a killed process is -1.
-func (p *copying) stop(cmd *exec.Cmd, s syscall.Signal, dump, load int) {
+func (p *copyPipeline) stop(cmd *exec.Cmd, s syscall.Signal, dump, load int) {
 	p.t.Helper()
 	cmd.Process.Signal(s)
 	p.dump.Wait()
@@ -77,7 +77,7 @@ func (p *copying) stop(cmd *exec.Cmd, s syscall.Signal, dump, load int) {
 }
 
 // until waits until the value of a metric satisfies ok.
-func (p *copying) until(metric string, ok func(float64) bool) {
+func (p *copyPipeline) until(metric string, ok func(float64) bool) {
 	p.t.Helper()
 	clitest.Until(p.to.Cluster, metric, func() (bool, string) {
 		r, err := http.Get("http://" + p.web + "/metrics")
@@ -97,7 +97,7 @@ func (p *copying) until(metric string, ok func(float64) bool) {
 
 // caughtUp waits until load reports the current rev of the source, and compares the
 // files.
-func (p *copying) caughtUp() {
+func (p *copyPipeline) caughtUp() {
 	p.t.Helper()
 	rev := p.from.Rev()
 	p.until("doozer_copy_source_rev", func(v float64) bool { return int64(v) >= rev })

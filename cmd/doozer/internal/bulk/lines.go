@@ -17,46 +17,46 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// entry is a file in a dump, and the line on which it ends.
-type entry struct {
+// dumpEntry is a file in a dump, and the line on which it ends.
+type dumpEntry struct {
 	client.File // path and value
 	line        int
 }
 
-// entries reads a dump in any form in which people may save it: with any line ends,
+// dumpReader reads a dump in any form in which people may save it: with any line ends,
 // in any encoding that package usertext supports, with objects that span several
 // lines, or in JSON arrays.
-type entries struct {
+type dumpReader struct {
 	in     *lineReader
 	dec    *jsontext.Decoder
-	peeked *object // the next object, if peek has read it
+	peeked *dumpObject // the next object, if peek has read it
 }
 
-// object is a JSON value in a dump, and the line on which it ends.
-type object struct {
+// dumpObject is a JSON value in a dump, and the line on which it ends.
+type dumpObject struct {
 	text jsontext.Value
 	line int
 }
 
-func newEntries(r io.Reader) (*entries, error) {
+func newDumpReader(r io.Reader) (*dumpReader, error) {
 	text, err := usertext.NewReader(r)
 	if err != nil {
 		return nil, err
 	}
 	in := bufio.NewReaderSize(text, 64<<10)
-	first := firstOf(in)
+	first := firstNonSpace(in)
 	if first == 0x1f {
 		return nil, errors.New("the dump is compressed: use 'gunzip -c FILE | doozer load -'")
 	}
-	e := &entries{in: &lineReader{r: in, line: 1, limit: cli.MaxInput}}
+	e := &dumpReader{in: &lineReader{r: in, line: 1, limit: cli.MaxInput}}
 	// parseFile judges the content of an object.
 	e.dec = jsontext.NewDecoder(e.in, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	return e, nil
 }
 
-// firstOf returns the first byte that is not white space, without consuming it. It
+// firstNonSpace returns the first byte that is not white space, without consuming it. It
 // returns 0 if the buffer has only white space.
-func firstOf(in *bufio.Reader) byte {
+func firstNonSpace(in *bufio.Reader) byte {
 	for n := 1; ; n++ {
 		b, err := in.Peek(n)
 		if err != nil {
@@ -71,47 +71,47 @@ func firstOf(in *bufio.Reader) byte {
 func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
 
 // next returns the next file, or io.EOF after the last one. Errors name the line.
-func (e *entries) next() (entry, error) {
-	o, err := e.read()
+func (dr *dumpReader) next() (dumpEntry, error) {
+	o, err := dr.read()
 	if err != nil {
-		return entry{}, err
+		return dumpEntry{}, err
 	}
 	f, err := parseFile(o.text)
 	if err != nil {
-		return entry{}, fmt.Errorf("line %d: %w", o.line, err)
+		return dumpEntry{}, fmt.Errorf("line %d: %w", o.line, err)
 	}
-	return entry{f, o.line}, nil
+	return dumpEntry{f, o.line}, nil
 }
 
 // peek is like read, but doesn't consume the object.
-func (e *entries) peek() (o *object, err error) {
-	e.peeked, err = e.read()
-	return e.peeked, err
+func (dr *dumpReader) peek() (o *dumpObject, err error) {
+	dr.peeked, err = dr.read()
+	return dr.peeked, err
 }
 
 // read returns the next object, or io.EOF after the last one.
-func (e *entries) read() (*object, error) {
-	if o := e.peeked; o != nil {
-		e.peeked = nil
+func (dr *dumpReader) read() (*dumpObject, error) {
+	if o := dr.peeked; o != nil {
+		dr.peeked = nil
 		return o, nil
 	}
-	e.in.limit = e.dec.InputOffset() + cli.MaxInput
-	for e.atBracket() {
-		if _, err := e.dec.ReadToken(); err != nil {
-			return nil, e.jsonError(err)
+	dr.in.limit = dr.dec.InputOffset() + cli.MaxInput
+	for dr.atBracket() {
+		if _, err := dr.dec.ReadToken(); err != nil {
+			return nil, dr.jsonError(err)
 		}
 	}
-	text, err := e.dec.ReadValue()
+	text, err := dr.dec.ReadValue()
 	if err != nil {
-		return nil, e.jsonError(err)
+		return nil, dr.jsonError(err)
 	}
-	return &object{text.Clone(), e.in.lineAt(e.dec.InputOffset())}, nil
+	return &dumpObject{text.Clone(), dr.in.lineAt(dr.dec.InputOffset())}, nil
 }
 
 // atBracket reports whether the next token begins or ends an array of objects.
-func (e *entries) atBracket() bool {
-	next := e.dec.PeekKind()
-	return next == ']' || next == '[' && e.dec.StackDepth() == 0
+func (dr *dumpReader) atBracket() bool {
+	next := dr.dec.PeekKind()
+	return next == ']' || next == '[' && dr.dec.StackDepth() == 0
 }
 
 var errTruncated = errors.New("the dump is truncated: it ends in the middle of a file")
@@ -122,23 +122,23 @@ var errTooLong = errors.New("the object has more than " + cli.Size(cli.MaxInput)
 	cli.Size(store.DefaultMaxValue) + ": a dump has one object for each file")
 
 // jsonError adds the line to a JSON error. It leaves io.EOF unchanged.
-func (e *entries) jsonError(err error) error {
+func (dr *dumpReader) jsonError(err error) error {
 	var syntax *jsontext.SyntacticError
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return fmt.Errorf("line %d: %w", e.in.last(), errTruncated)
+		return fmt.Errorf("line %d: %w", dr.in.last(), errTruncated)
 	case errors.Is(err, errTooLong):
-		return fmt.Errorf("line %d: %w", e.in.lineAt(e.begin()+1), errTooLong)
+		return fmt.Errorf("line %d: %w", dr.in.lineAt(dr.badValueOffset()+1), errTooLong)
 	case errors.As(err, &syntax):
-		return fmt.Errorf("line %d is not JSON: %w", e.in.lineAt(e.begin()+1), syntax.Err)
+		return fmt.Errorf("line %d is not JSON: %w", dr.in.lineAt(dr.badValueOffset()+1), syntax.Err)
 	}
 	return cmp.Or(errors.Unwrap(err), err) // the decoder wraps the errors of its reader
 }
 
-// begin returns the offset of the value that could not be parsed.
-func (e *entries) begin() int64 {
-	offset := e.dec.InputOffset()
-	for _, c := range e.dec.UnreadBuffer() {
+// badValueOffset returns the offset of the value that could not be parsed.
+func (dr *dumpReader) badValueOffset() int64 {
+	offset := dr.dec.InputOffset()
+	for _, c := range dr.dec.UnreadBuffer() {
 		if !isSpace(c) && c != ',' {
 			break
 		}

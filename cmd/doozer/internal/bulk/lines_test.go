@@ -8,15 +8,15 @@ import (
 )
 
 func TestCompressedDump(t *testing.T) {
-	if _, err := newEntries(strings.NewReader("\x1f\x8b\x08")); err == nil || !strings.Contains(err.Error(), "gunzip") {
+	if _, err := newDumpReader(strings.NewReader("\x1f\x8b\x08")); err == nil || !strings.Contains(err.Error(), "gunzip") {
 		t.Errorf("compressed dump: %v", err)
 	}
 }
 
-// endless reads as an infinite sequence of one byte.
-type endless byte
+// endlessReader reads as an infinite sequence of one byte.
+type endlessReader byte
 
-func (e endless) Read(p []byte) (int, error) {
+func (e endlessReader) Read(p []byte) (int, error) {
 	for i := range p {
 		p[i] = byte(e)
 	}
@@ -26,7 +26,7 @@ func (e endless) Read(p []byte) (int, error) {
 // A line without an end is rejected. The limit applies to each object, not to the dump.
 func TestOverlongLine(t *testing.T) {
 	longest := `{"path":"/a","value":"` + strings.Repeat(`\u0000`, 1<<20) + "\"}\n"
-	list, err := newEntries(io.MultiReader(strings.NewReader(longest+longest+`{"path":"/b","value":"`), endless('x')))
+	list, err := newDumpReader(io.MultiReader(strings.NewReader(longest+longest+`{"path":"/b","value":"`), endlessReader('x')))
 	for err == nil {
 		_, err = list.next()
 	}
@@ -41,7 +41,7 @@ func TestJoinedDumps(t *testing.T) {
 		"[F]\n[F,F]": 3, "[F] F": 2, "F\n [F]": 2, "[][][F]\n": 1,
 		"[F] x": refused, "[F]]": refused, "[F],[F]": refused, "[F,": refused, "[F][": refused, "[[F]]": refused,
 	} {
-		list, err := newEntries(strings.NewReader(strings.ReplaceAll(form, "F", `{"path":"/a","value":""}`)))
+		list, err := newDumpReader(strings.NewReader(strings.ReplaceAll(form, "F", `{"path":"/a","value":""}`)))
 		got := 0
 		for err == nil {
 			_, err = list.next()

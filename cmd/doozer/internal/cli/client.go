@@ -72,10 +72,10 @@ func (c *Env) OpenOther(ctx context.Context, flag, target string) (*client.Clien
 	defer cancel()
 	db, err := client.Open(ctx, withPorts(target), c.clientOptions()...)
 	if errors.Is(err, client.ErrBadTarget) {
-		return nil, Usagef("%s %s: %s", flag, target, Reason(err))
+		return nil, Usagef("%s %s: %s", flag, target, ErrorText(err))
 	}
 	if err != nil {
-		return nil, Exit(StatusError, fmt.Errorf("%s %s: %s", flag, target, Reason(err)))
+		return nil, Exit(StatusError, fmt.Errorf("%s %s: %s", flag, target, ErrorText(err)))
 	}
 	return db, nil
 }
@@ -137,7 +137,7 @@ func (c *Env) UntilReachable(ctx context.Context, fn func() error) error {
 		if err == nil || ctx.Err() != nil || !IsUnreachable(err) {
 			return err
 		}
-		switch text := Reason(err); {
+		switch text := ErrorText(err); {
 		case text == reported || time.Since(began) < waitNoticeDelay:
 		case reported != "":
 			c.printOutage(text + waitingForStore)

@@ -41,7 +41,7 @@ func (c *Env) Confirm(ctx context.Context, f ConfirmFlags, what string) error {
 
 // Ask returns an error unless the user answers the question with yes. Stdin must be a terminal.
 func (c *Env) Ask(ctx context.Context, question string) error {
-	fmt.Fprintf(c.Stderr, "%s [y/N] ", Plain(question))
+	fmt.Fprintf(c.Stderr, "%s [y/N] ", Escape(question))
 	answers := make(chan string, 1)
 	go func() { // nobody waits for it, because a read of stdin can't be interrupted
 		line, _ := bufio.NewReader(c.Stdin).ReadString('\n')

@@ -88,7 +88,7 @@ func (c *Env) describe(err error) (text string, status int) {
 	var usage *UsageError
 	var mismatch *client.RevMismatchError
 	var exit *ExitError
-	text = Reason(err)
+	text = ErrorText(err)
 	switch {
 	case errors.As(err, &exit) && errors.Is(err, client.ErrUnreachable):
 		return text + c.remedy(err), exit.status
@@ -114,9 +114,9 @@ func (c *Env) describe(err error) (text string, status int) {
 	return text + c.remedy(err), StatusError
 }
 
-// Reason returns the text of err without the operation and path that the client
+// ErrorText returns the text of err without the operation and path that the client
 // adds. Lines on stderr already begin with them.
-func Reason(err error) string {
+func ErrorText(err error) string {
 	if op, ok := errors.AsType[*client.OpError](err); ok {
 		return op.Err.Error()
 	}

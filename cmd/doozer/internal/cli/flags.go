@@ -197,6 +197,6 @@ func (c *Env) ReportAge(a *LocalRead) *LocalJSON {
 	if h == nil {
 		return nil
 	}
-	fmt.Fprintf(c.Stderr, "local read: node %d, rev %d, age %s\n", h.Node, h.Rev, Span(h.Age))
+	fmt.Fprintf(c.Stderr, "local read: node %d, rev %d, age %s\n", h.Node, h.Rev, DurationText(h.Age))
 	return &LocalJSON{Node: h.Node, Rev: h.Rev, AgeMS: h.Age.Milliseconds()}
 }

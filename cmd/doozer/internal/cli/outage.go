@@ -12,8 +12,8 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
-// outages is the state of a verb's monitors. It is safe for concurrent use.
-type outages struct {
+// outageState is the state of a verb's monitors. It is safe for concurrent use.
+type outageState struct {
 	// ctx is the context of the monitors, and wg counts them. stopVerb cancels the verb's context.
 	ctx      context.Context
 	wg       sync.WaitGroup
@@ -79,10 +79,10 @@ func (c *Env) monitor(ctx context.Context, db *client.Client) {
 			c.outages.stopVerb(err)
 		case isReplaced && !errors.Is(last, client.ErrReplaced):
 			c.outages.isReported.Store(true)
-			c.printOutage(Reason(err))
+			c.printOutage(ErrorText(err))
 			c.outages.markReplaced()
 		case time.Since(served) >= outageDelay:
-			c.BeginOutage(Reason(err) + waitingForStore)
+			c.BeginOutage(ErrorText(err) + waitingForStore)
 		}
 		last = err
 		if sleep.For(ctx, outagePoll) != nil {

@@ -65,9 +65,9 @@ func StampJSON(t time.Time) string {
 	return t.UTC().Format(time.RFC3339Nano)
 }
 
-// Plain escapes text from users for a terminal. Unprintable characters appear as in
+// Escape escapes text from users for a terminal. Unprintable characters appear as in
 // a Go string, so the result is a single line.
-func Plain(s string) string {
+func Escape(s string) string {
 	if strings.IndexFunc(s, func(r rune) bool { return !unicode.IsPrint(r) || r == utf8.RuneError }) < 0 {
 		return s
 	}
@@ -79,7 +79,7 @@ func Plain(s string) string {
 func OrDash(s string) string { return cmp.Or(s, "-") }
 
 // Cell returns text from users as a cell of a table.
-func Cell(s string) string { return OrDash(Plain(s)) }
+func Cell(s string) string { return OrDash(Escape(s)) }
 
 // Count returns n and the noun, in the plural if needed.
 func Count(n int, noun string) string {
@@ -104,9 +104,9 @@ func Size(n int64) string {
 	return fmt.Sprintf("%.1f TiB", f/1024)
 }
 
-// Span formats a duration for people: in tenths of a second if it is below a
+// DurationText formats a duration for people: in tenths of a second if it is below a
 // minute, otherwise in whole seconds.
-func Span(d time.Duration) string {
+func DurationText(d time.Duration) string {
 	if d < time.Minute {
 		return strconv.FormatFloat(d.Seconds(), 'f', 1, 64) + "s"
 	}
@@ -212,9 +212,9 @@ func (t *Table) Flush() error {
 // List prints objects, each as a row of a table or, with -o json, as a line of
 // JSON. Without objects, it prints nothing.
 type List struct {
-	env   *Env
-	table *Table
-	any   bool
+	env     *Env
+	table   *Table
+	hasRows bool
 }
 
 // NewList returns a list with the columns of NewTable.
@@ -227,13 +227,13 @@ func (l *List) Add(obj any, cells ...string) error {
 	if l.env.Format == FormatJSON {
 		return PrintJSON(l.env.Stdout, obj)
 	}
-	l.any = true
+	l.hasRows = true
 	return l.table.Add(cells...)
 }
 
 // Flush writes the buffered rows.
 func (l *List) Flush() error {
-	if !l.any {
+	if !l.hasRows {
 		return nil
 	}
 	return l.table.Flush()

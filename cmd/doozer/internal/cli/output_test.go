@@ -60,7 +60,7 @@ func TestPlain(t *testing.T) {
 		{"right\u202eleft", `right\u202eleft`},
 	}
 	for _, tt := range tests {
-		if got := Plain(tt.in); got != tt.want {
+		if got := Escape(tt.in); got != tt.want {
 			t.Errorf("Plain(%q) = %q, want %q", tt.in, got, tt.want)
 		}
 	}
@@ -89,7 +89,7 @@ func TestSpan(t *testing.T) {
 		{0, "0.0s"}, {5200 * time.Millisecond, "5.2s"}, {time.Minute, "1m0s"}, {3*time.Hour + 400*time.Millisecond, "3h0m0s"},
 	}
 	for _, tt := range tests {
-		if got := Span(tt.d); got != tt.want {
+		if got := DurationText(tt.d); got != tt.want {
 			t.Errorf("Span(%v) = %q, want %q", tt.d, got, tt.want)
 		}
 	}

@@ -31,7 +31,7 @@ func (c *Env) PrintResult(r Result) error {
 	revs := RevsJSON{Revs: []int64{}}
 	if len(r.Revs) > 0 {
 		revs = RevsJSON{r.Revs[len(r.Revs)-1], r.Revs}
-		c.Done = fmt.Sprintf("the change was made, at rev %d", revs.Rev)
+		c.ChangeMade = fmt.Sprintf("the change was made, at rev %d", revs.Rev)
 	}
 	switch {
 	case len(r.Revs) == 0:

@@ -15,7 +15,7 @@ import (
 // and stderr are the same writer. Run it with the race detector.
 func TestStreams(t *testing.T) {
 	var b bytes.Buffer
-	out, errs := streams(&b, &b)
+	out, errs := lockStreams(&b, &b)
 	r, w := io.Pipe()
 	var wg sync.WaitGroup
 	wg.Go(func() { io.Copy(out, r) })
@@ -32,7 +32,7 @@ func TestStreams(t *testing.T) {
 	if text := b.String(); strings.Count(text, "x") != 100 || strings.Count(text, "y") != 100 {
 		t.Errorf("got %q", text)
 	}
-	out, errs = streams(os.Stdout, nil)
+	out, errs = lockStreams(os.Stdout, nil)
 	if out != os.Stdout || errs != nil {
 		t.Errorf("streams returned %T for a file and %T for nil", out, errs)
 	}
@@ -60,7 +60,7 @@ func TestUntilUnread(t *testing.T) {
 	}
 
 	for _, out := range []*os.File{pipe, file} {
-		_, cancel := New(nil, nil, out, io.Discard).UntilUnread(t.Context())
+		_, cancel := New(nil, nil, out, io.Discard).UntilStdoutClosed(t.Context())
 		returned := make(chan struct{})
 		go func() {
 			cancel()
@@ -69,7 +69,7 @@ func TestUntilUnread(t *testing.T) {
 		await("cancel for "+out.Name(), returned)
 	}
 
-	within, cancel := New(nil, nil, pipe, io.Discard).UntilUnread(t.Context())
+	within, cancel := New(nil, nil, pipe, io.Discard).UntilStdoutClosed(t.Context())
 	r.Close()
 	await("the context of a pipe without a reader", within.Done())
 	cancel()

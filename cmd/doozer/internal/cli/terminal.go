@@ -9,9 +9,9 @@ import (
 	"unicode/utf8"
 )
 
-// terminal shows control codes as text, except for tabs and newlines. It lies below
+// terminalWriter shows control codes as text, except for tabs and newlines. It lies below
 // Env.Stdout, so no listing lets a stored value control the reader's terminal.
-type terminal struct {
+type terminalWriter struct {
 	w io.Writer
 	// partial is the beginning of a character that the next Write completes.
 	partial []byte
@@ -21,7 +21,7 @@ type terminal struct {
 	color Color
 }
 
-func (t *terminal) Write(p []byte) (int, error) {
+func (t *terminalWriter) Write(p []byte) (int, error) {
 	var out []byte
 	rest := append(t.partial, p...)
 	for utf8.FullRune(rest) {
@@ -30,7 +30,7 @@ func (t *terminal) Write(p []byte) (int, error) {
 		case r == '\n', r == '\t':
 			out = append(out, rest[0])
 		case r < ' ', r == utf8.RuneError && size == 1:
-			out = append(out, Plain(string(rest[:1]))...)
+			out = append(out, Escape(string(rest[:1]))...)
 		case unicode.IsControl(r): // JSON may contain these, and stays valid
 			out = fmt.Appendf(out, `\u%04x`, r)
 		default:

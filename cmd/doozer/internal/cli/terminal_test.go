@@ -13,7 +13,7 @@ func TestTerminal(t *testing.T) {
 	)
 	for size := 1; size <= len(text); size++ {
 		var got strings.Builder
-		w := &terminal{w: &got}
+		w := &terminalWriter{w: &got}
 		for part := range slices.Chunk([]byte(text), size) {
 			w.Write(part)
 		}

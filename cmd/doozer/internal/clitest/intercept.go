@@ -36,22 +36,22 @@ func (n *Node) Intercept(f func(message any)) {
 			}
 		}
 		s, err := next(ctx, desc, cc, method, opts...)
-		return intercepted{s, f}, err
+		return interceptedStream{s, f}, err
 	}
 	n.Options = append(n.Options, client.WithDialOptions(grpc.WithChainUnaryInterceptor(unary), grpc.WithChainStreamInterceptor(stream)))
 }
 
-type intercepted struct {
+type interceptedStream struct {
 	grpc.ClientStream
 	f func(message any)
 }
 
-func (s intercepted) SendMsg(m any) error {
+func (s interceptedStream) SendMsg(m any) error {
 	s.f(m)
 	return s.ClientStream.SendMsg(m)
 }
 
-func (s intercepted) RecvMsg(m any) error {
+func (s interceptedStream) RecvMsg(m any) error {
 	defer s.f(m)
 	return s.ClientStream.RecvMsg(m)
 }

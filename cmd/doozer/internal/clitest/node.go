@@ -65,7 +65,7 @@ func (p Program) OnCluster(t *testing.T, o doozertest.Options, f func(t *testing
 func (p Program) StartNode(t *testing.T) *Node {
 	t.Helper()
 	n := p.newNode(t, doozertest.Start(t, doozertest.Options{}))
-	n.flags = patient
+	n.flags = longTimeout
 	n.Options = append(n.Options, client.WithStatusTimeout(Patience))
 	return n
 }
@@ -105,7 +105,7 @@ func (n *Node) Do(stdin string, args ...string) *Invocation {
 }
 
 // Start runs a command line in the background. It is stopped when the test ends.
-func (n *Node) Start(t *testing.T, args ...string) *Running {
+func (n *Node) Start(t *testing.T, args ...string) *BackgroundRun {
 	return start(t, n.Run, n.Addr, args)
 }
 
@@ -122,5 +122,5 @@ func Others(c *doozertest.Cluster, but *doozertest.Node) []*doozertest.Node {
 	return slices.DeleteFunc(c.Nodes(), func(n *doozertest.Node) bool { return n == but })
 }
 
-// Three is a cluster of three nodes.
-var Three = doozertest.Options{Nodes: 3}
+// ThreeNodes is a cluster of three nodes.
+var ThreeNodes = doozertest.Options{Nodes: 3}

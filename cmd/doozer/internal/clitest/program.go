@@ -29,8 +29,8 @@ import (
 // Patience bounds the wait for a state that a test expects.
 const Patience = 2 * time.Minute
 
-// patient is a --timeout for real time, which only a hang exceeds.
-var patient = []string{"--timeout", Patience.String()}
+// longTimeout is a --timeout for real time, which only a hang exceeds.
+var longTimeout = []string{"--timeout", Patience.String()}
 
 // Program returns the root command for an invocation, as main does.
 type Program func(*cli.Env) *cobra.Command
@@ -77,7 +77,7 @@ type Invocation struct {
 // Do runs a command line against the nodes of a target, in real time. It adds a long
 // --timeout, which one in args overrides.
 func (p Program) Do(target, stdin string, args ...string) *Invocation {
-	return do(p.Run, stdin, slices.Concat([]string{"-a", target}, patient, args))
+	return do(p.Run, stdin, slices.Concat([]string{"-a", target}, longTimeout, args))
 }
 
 func do(run runFunc, stdin string, args []string) *Invocation {
@@ -86,8 +86,8 @@ func do(run runFunc, stdin string, args []string) *Invocation {
 	return inv
 }
 
-// Running is an invocation in progress.
-type Running struct {
+// BackgroundRun is an invocation in progress.
+type BackgroundRun struct {
 	Out       *bufio.Reader
 	Stderr    *output.Buffer
 	Interrupt context.CancelFunc
@@ -95,14 +95,14 @@ type Running struct {
 }
 
 // Start runs a command line in the background. It is stopped when the test ends.
-func (p Program) Start(t *testing.T, target string, args ...string) *Running {
+func (p Program) Start(t *testing.T, target string, args ...string) *BackgroundRun {
 	return start(t, p.Run, target, args)
 }
 
-func start(t *testing.T, run runFunc, target string, args []string) *Running {
+func start(t *testing.T, run runFunc, target string, args []string) *BackgroundRun {
 	ctx, cancel := context.WithCancel(context.Background())
 	r, w := io.Pipe()
-	run1 := &Running{Out: bufio.NewReader(r), Stderr: &output.Buffer{}, Interrupt: cancel, Status: make(chan int, 1)}
+	run1 := &BackgroundRun{Out: bufio.NewReader(r), Stderr: &output.Buffer{}, Interrupt: cancel, Status: make(chan int, 1)}
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -118,7 +118,7 @@ func start(t *testing.T, run runFunc, target string, args []string) *Running {
 }
 
 // Expect reads len(want) bytes of stdout, which must be want.
-func (r *Running) Expect(t *testing.T, want string) {
+func (r *BackgroundRun) Expect(t *testing.T, want string) {
 	t.Helper()
 	got := make([]byte, len(want))
 	if k, err := io.ReadFull(r.Out, got); err != nil || string(got) != want {
@@ -128,7 +128,7 @@ func (r *Running) Expect(t *testing.T, want string) {
 
 // Matches reads one line of stdout for each \n in the regular expression want. The
 // lines must match it.
-func (r *Running) Matches(t *testing.T, want string) {
+func (r *BackgroundRun) Matches(t *testing.T, want string) {
 	t.Helper()
 	got := ""
 	for range strings.Count(want, `\n`) {
@@ -144,7 +144,7 @@ func (r *Running) Matches(t *testing.T, want string) {
 }
 
 // End interrupts the invocation, which must then exit with status 0.
-func (r *Running) End(t *testing.T) {
+func (r *BackgroundRun) End(t *testing.T) {
 	t.Helper()
 	r.Interrupt()
 	if status := <-r.Status; status != cli.StatusDone {

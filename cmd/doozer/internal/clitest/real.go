@@ -61,8 +61,8 @@ func StartCommand(t *testing.T, cmd *exec.Cmd) (stdout io.ReadCloser, stderr *by
 	return stdout, stderr
 }
 
-// Late is the maximum delay of a verb after its --timeout on a busy machine.
-const Late = 30 * time.Second
+// TimeoutSlack is the maximum delay of a verb after its --timeout on a busy machine.
+const TimeoutSlack = 30 * time.Second
 
 // Server returns the path of doozerd, and puts the test into the second tier.
 func Server(t *testing.T) string {

@@ -36,8 +36,8 @@ func Words(t *testing.T, line string) (words []string) {
 	return words
 }
 
-// Saved encodes text as an editor on Windows may save it.
-func Saved(text string, order binary.AppendByteOrder, mark bool) string {
+// EncodeUTF16 encodes text as an editor on Windows may save it.
+func EncodeUTF16(text string, order binary.AppendByteOrder, mark bool) string {
 	var b []byte
 	if mark {
 		b = order.AppendUint16(b, 0xfeff)
@@ -48,10 +48,10 @@ func Saved(text string, order binary.AppendByteOrder, mark bool) string {
 	return string(b)
 }
 
-// Failing is an io.Writer whose writes fail.
-type Failing struct{ Err error }
+// FailingWriter is an io.Writer whose writes fail.
+type FailingWriter struct{ Err error }
 
-func (f Failing) Write([]byte) (int, error) { return 0, f.Err }
+func (f FailingWriter) Write([]byte) (int, error) { return 0, f.Err }
 
 // DrillDirs creates a working directory and a directory for temporary files for a
 // test, and returns both.

@@ -186,7 +186,7 @@ func leaderOf(nodes []client.NodeStatus) (client.NodeStatus, error) {
 	for _, n := range nodes {
 		switch {
 		case !n.Reachable:
-			reasons = append(reasons, cli.Plain(n.Addr)+": "+cli.Plain(trouble(n)))
+			reasons = append(reasons, cli.Escape(n.Addr)+": "+cli.Escape(trouble(n)))
 		case n.Role != client.RoleLeader:
 		case !leader.Reachable, sameTimeline(&n, &leader) && n.Term > leader.Term: // an old leader may not know yet
 			leader = n
@@ -218,7 +218,7 @@ func (c *command) showMembers(ctx context.Context, db *client.Client) error {
 		return err
 	}
 	if leader.Role != client.RoleLeader {
-		c.Warn("this machine can't reach the leader: " + cli.Plain(leader.Name) + " reports the members, but not the current change")
+		c.Warn("this machine can't reach the leader: " + cli.Escape(leader.Name) + " reports the members, but not the current change")
 	}
 	j := membersJSON{Leader: leader.Leader, Change: leader.Change, Nodes: []memberJSON{}}
 	var last uint64 // the leader's last log index at its last check of the followers; 0 before the first check after its election
@@ -324,15 +324,15 @@ func (n *memberJSON) state() string {
 	silent := time.Duration(n.SilentMs) * time.Millisecond
 	switch {
 	case silent >= silentFrom && n.Trouble != "":
-		state = "no answer for " + cli.Span(silent) + ": " + cli.Plain(n.Trouble)
+		state = "no answer for " + cli.DurationText(silent) + ": " + cli.Escape(n.Trouble)
 	case silent >= silentFrom:
-		state = "no answer for " + cli.Span(silent)
+		state = "no answer for " + cli.DurationText(silent)
 	case n.Behind > 0 && n.warning != "":
-		state = fmt.Sprintf("%d log entries behind, and warns: %s", n.Behind, cli.Plain(n.warning))
+		state = fmt.Sprintf("%d log entries behind, and warns: %s", n.Behind, cli.Escape(n.warning))
 	case n.Behind > 0:
 		state = fmt.Sprintf("%d log entries behind", n.Behind)
 	case n.Doubt != "":
-		state = cli.Plain(n.Doubt)
+		state = cli.Escape(n.Doubt)
 	}
 	if n.Wish != "" {
 		state += "; wished: " + map[string]string{"leave": "it leaves", "standby": "it gives its vote away", "voter": "it votes"}[n.Wish]
@@ -353,7 +353,7 @@ func (c *command) printMembers(j membersJSON) error {
 		return err
 	}
 	if j.Change != "" {
-		fmt.Fprintf(c.Stdout, "\n%s\n", cli.Plain(j.Change))
+		fmt.Fprintf(c.Stdout, "\n%s\n", cli.Escape(j.Change))
 	}
 	return nil
 }

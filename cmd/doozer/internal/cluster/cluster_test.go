@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { clitest.Main(m) }
 // TestStatus checks that status is correct for a cluster that loses a node, and for an
 // unreachable cluster, including the reason for each node.
 func TestStatus(t *testing.T) {
-	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+	program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 		c := n.Cluster
 		n.Addr = c.URI()
 		var h healthJSON
@@ -55,7 +55,7 @@ func TestStatus(t *testing.T) {
 // If only one of three nodes runs, status prints the state of the cluster, but also
 // exits with an error.
 func TestStatusNoMajority(t *testing.T) {
-	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+	program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 		n.LoseMajority()
 		inv := n.Do("", "status")
 		if want := "doozer: status: no majority of the nodes is reachable\n"; inv.Status != cli.StatusError || inv.Stderr.String() != want {
@@ -81,7 +81,7 @@ func TestStatusUnreachable(t *testing.T) {
 
 // What this machine can't reach says nothing about the cluster's majority.
 func TestStatusOfHealthyClusterFromAfar(t *testing.T) {
-	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+	program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 		c := n.Cluster
 		c.CutClients(c.Nodes()[1:]...)
 		clitest.Step{
@@ -98,7 +98,7 @@ func TestStatusOfHealthyClusterFromAfar(t *testing.T) {
 
 // Reads and probes need no disk, so only a write shows that all disks hang.
 func TestHungDisksFailChecks(t *testing.T) {
-	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+	program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 		for _, node := range n.Cluster.Nodes() {
 			node.HangDisk()
 		}
@@ -109,7 +109,7 @@ func TestHungDisksFailChecks(t *testing.T) {
 }
 
 func TestServerVersions(t *testing.T) {
-	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+	program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 		down := n.Cluster.Nodes()[1]
 		down.Stop()
 		inv := n.Do("", "version", "--server")
@@ -166,7 +166,7 @@ func TestRealCluster(t *testing.T) {
 // A node that the others reach is not called dead. If the result depends on it, it gets more
 // time than a lost packet takes.
 func TestStatusOfLateNode(t *testing.T) {
-	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+	program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 		c := n.Cluster
 		n.Addr = c.URI()
 		c.SlowClients(doozertest.Link{Delay: 600 * time.Millisecond}, clitest.Others(c, c.Leader())[0])
@@ -178,7 +178,7 @@ func TestStatusOfLateNode(t *testing.T) {
 
 // A standby whose disk hangs has old files, and will never be ready.
 func TestMembersAtHungStandby(t *testing.T) {
-	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+	program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 		c := n.Cluster
 		voter := clitest.Others(c, c.Leader())[0]
 		standby := c.Join("d")

@@ -81,7 +81,7 @@ func (c *command) awaitReady(ctx context.Context, wait time.Duration) (readyJSON
 			return verdict, err
 		}
 		if verdict.Reason != printed {
-			c.Warn("waiting: " + cli.Plain(verdict.Reason))
+			c.Warn("waiting: " + cli.Escape(verdict.Reason))
 			c.warnTooSmall(verdict)
 			printed = verdict.Reason
 		}
@@ -113,14 +113,14 @@ func (c *command) printReady(verdict readyJSON) error {
 			return err
 		}
 	} else if verdict.Ready {
-		fmt.Fprintf(c.Stdout, "you may stop any one of %s\n", cli.Plain(strings.Join(verdict.Voters, ", ")))
+		fmt.Fprintf(c.Stdout, "you may stop any one of %s\n", cli.Escape(strings.Join(verdict.Voters, ", ")))
 	}
 	for _, w := range verdict.Warnings {
-		c.Warn(cli.Plain(w))
+		c.Warn(cli.Escape(w))
 	}
 	c.warnTooSmall(verdict)
 	if !verdict.Ready {
-		return cli.Exit(cli.StatusCondition, errors.New("don't stop a node yet: "+cli.Plain(verdict.Reason)))
+		return cli.Exit(cli.StatusCondition, errors.New("don't stop a node yet: "+cli.Escape(verdict.Reason)))
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ const mayStop = `you may stop any one of a, b, c\n`
 // Each fault begins at the instant before the command, when no node has noticed it.
 func TestReadyNoticesNewFaults(t *testing.T) {
 	type node = *doozertest.Node
-	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+	program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 		c := n.Cluster
 		n.Addr = c.URI()
 		for _, fault := range []struct {
@@ -76,7 +76,7 @@ func TestReadyWaitsForNodesThatJoin(t *testing.T) {
 }
 
 func TestReadyPrintsWarnings(t *testing.T) {
-	options := clitest.Three
+	options := clitest.ThreeNodes
 	options.Configure = func(c *boot.Config) { c.Volatile = []string{"/ctl"} }
 	program.OnCluster(t, options, func(t *testing.T, n *clitest.Node) {
 		const warning = `. \(\d\) warns: --volatile /ctl has no effect`
@@ -87,7 +87,7 @@ func TestReadyPrintsWarnings(t *testing.T) {
 
 // A follower of a busy cluster is always behind. The times are simulated.
 func TestReadyUnderLoad(t *testing.T) {
-	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+	program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 		c := n.Cluster
 		clitest.Step{Line: "cluster ready --wait 1m", Stdout: mayStop, Stderr: ".*"}.On(t, n)
 		clitest.Others(c, c.Leader())[0].SlowDisk(30 * time.Millisecond)
@@ -114,7 +114,7 @@ func TestReadyUnderLoad(t *testing.T) {
 // The new voter may never have been asked, so a check during a swap proves nothing.
 func TestReadyDuringSwap(t *testing.T) {
 	need.Slow(t)
-	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+	program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 		c := n.Cluster
 		out := clitest.Others(c, c.Leader())[0]
 		c.Join("d")

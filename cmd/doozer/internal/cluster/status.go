@@ -75,7 +75,7 @@ func (c *command) repeat(ctx context.Context, show func(context.Context, *client
 			return nil
 		}
 		if err != nil {
-			c.Warn(cli.Reason(err))
+			c.Warn(cli.ErrorText(err))
 		}
 		if sleep.For(ctx, time.Second) != nil {
 			return nil

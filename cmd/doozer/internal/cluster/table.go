@@ -71,12 +71,12 @@ func (h *health) cells(n client.NodeStatus) []string {
 		free = cli.Size(n.DiskFree)
 	}
 	return append(row, strconv.FormatInt(n.Rev, 10), strconv.FormatInt(h.lag(n), 10),
-		cli.Span(n.Age), cli.Size(n.DBSize), cli.Size(n.LogSize), free, cli.Cell(n.Version))
+		cli.DurationText(n.Age), cli.Size(n.DBSize), cli.Size(n.LogSize), free, cli.Cell(n.Version))
 }
 
 // reachability returns "yes" or "no", and a note on the problems of n that can follow that word.
 func (h *health) reachability(n client.NodeStatus) (word, note string) {
-	reports := cli.Plain(h.reportedTrouble(n))
+	reports := cli.Escape(h.reportedTrouble(n))
 	switch {
 	case h.isStale(n):
 		note = "; no member has this address"
@@ -85,7 +85,7 @@ func (h *health) reachability(n client.NodeStatus) (word, note string) {
 	case mayBeLate(n, h.nodes):
 		note = ", but other nodes reach it"
 	}
-	why := cli.Plain(trouble(n))
+	why := cli.Escape(trouble(n))
 	switch by := h.successor(n); {
 	case !n.Reachable && by != 0:
 		return "no", ": it is being replaced by " + h.nameOf(by)
@@ -99,7 +99,7 @@ func (h *health) reachability(n client.NodeStatus) (word, note string) {
 
 // problem returns the note of reachability as a separate line.
 func (h *health) problem(n client.NodeStatus, note string) string {
-	node := cli.Plain(n.Addr)
+	node := cli.Escape(n.Addr)
 	if n.ID != 0 {
 		node = h.nameOf(n.ID)
 	}
@@ -115,11 +115,11 @@ func (h *health) warnings() (lines []string) {
 	by := map[string][]string{}
 	for _, n := range h.nodes {
 		if n.Warning != "" {
-			by[n.Warning] = append(by[n.Warning], cli.Plain(n.Name))
+			by[n.Warning] = append(by[n.Warning], cli.Escape(n.Name))
 		}
 	}
 	for _, what := range slices.Sorted(maps.Keys(by)) {
-		lines = append(lines, fmt.Sprintf("WARNING of %s: %s", strings.Join(by[what], ", "), cli.Plain(what)))
+		lines = append(lines, fmt.Sprintf("WARNING of %s: %s", strings.Join(by[what], ", "), cli.Escape(what)))
 	}
 	return lines
 }

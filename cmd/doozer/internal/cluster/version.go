@@ -70,7 +70,7 @@ func (c *command) serverVersions(ctx context.Context, build cli.Version) error {
 		fmt.Fprintln(c.Stdout, v)
 		t := cli.NewTable(c.Stdout, "", ">", "", "", "")
 		for _, n := range v.Nodes {
-			version := cli.Plain(n.Version)
+			version := cli.Escape(n.Version)
 			if !n.Reachable {
 				version = "unreachable"
 			}

@@ -23,7 +23,7 @@ type cache struct {
 
 	mu       sync.Mutex // guards the fields below
 	file     cachefile.File
-	good     variables // nil until the program has settled, or the file was read
+	proved   variables // nil until the program has settled, or the file was read
 	isSaved  bool      // the file has good
 	isDenied bool      // the store's last word was a denial, so there must be no file
 }
@@ -50,7 +50,7 @@ func (c *cache) load(db *client.Client) (variables, error) {
 	c.bind(db)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.good = nil
+	c.proved = nil
 	c.isSaved = false
 	var saved savedVariables
 	switch err := c.file.Read(&saved); {
@@ -62,20 +62,20 @@ func (c *cache) load(db *client.Client) (variables, error) {
 	case err != nil:
 		return nil, fmt.Errorf("--cache: %w", err)
 	}
-	c.good = variables{}
+	c.proved = variables{}
 	for name, value := range saved.Variables {
-		c.good[name] = string(value)
+		c.proved[name] = string(value)
 	}
 	c.isSaved = true
-	return c.good, nil
+	return c.proved, nil
 }
 
-// keep records the variables of a program that has settled.
-func (c *cache) keep(good variables) {
+// recordProved records the variables of a program that has settled.
+func (c *cache) recordProved(good variables) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.isSaved = c.isSaved && good.equal(c.good)
-	c.good = good
+	c.isSaved = c.isSaved && good.equal(c.proved)
+	c.proved = good
 	c.save()
 }
 
@@ -102,11 +102,11 @@ func (c *cache) allow() {
 
 // save brings the file up to date. The program keeps running if that fails.
 func (c *cache) save() {
-	if c.isSaved || c.isDenied || c.good == nil {
+	if c.isSaved || c.isDenied || c.proved == nil {
 		return
 	}
 	saved := savedVariables{Saved: time.Now(), Variables: map[string][]byte{}}
-	for name, value := range c.good {
+	for name, value := range c.proved {
 		saved.Variables[name] = []byte(value)
 	}
 	err := c.file.Write(&saved)

@@ -13,12 +13,12 @@ import (
 
 // startChecked starts an instance whose check shows V. It fails with the value "sick", and with V if
 // the file sick-V exists.
-func (f *fleet) startChecked() *clitest.Running {
+func (f *fleet) startChecked() *clitest.BackgroundRun {
 	return f.start("--check", `echo "is $V"; echo "is $V" >&2; [ "$V" != sick ] && [ ! -e '`+f.dir+`'/"sick-$V" ]`)
 }
 
 // statusOf waits until an instance has ended by itself.
-func (f *fleet) statusOf(r *clitest.Running) int {
+func (f *fleet) statusOf(r *clitest.BackgroundRun) int {
 	f.Helper()
 	select {
 	case status := <-r.Status:

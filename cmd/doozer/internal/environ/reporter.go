@@ -36,7 +36,7 @@ func (r *reporter) publish(ctx context.Context, db *client.Client, stored settin
 		}
 	}
 	if r.mayMissFiles || stored.written != r.seen.written || !slices.Equal(stored.dirs, r.seen.dirs) {
-		sight, err := tree.SightOf(ctx, db)
+		sight, err := tree.VisibilityOf(ctx, db)
 		if err != nil {
 			return err
 		}

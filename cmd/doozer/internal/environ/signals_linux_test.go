@@ -189,18 +189,18 @@ func TestSignalDuringAChange(t *testing.T) {
 		keyboard, tty := clitest.OpenTerminal(t)
 		s := newSignalTrial(t, verb, tty)
 		s.check(os.WriteFile(filepath.Join(s.doozer.Dir, "console"), nil, 0o666))
-		witness := s.awaitWitness("")
+		witness := s.awaitProbe("")
 		s.typeCtrlC(keyboard)
 		s.awaitLog("up1 INT")
-		s.awaitWitness(witness)
+		s.awaitProbe(witness)
 		s.setV("2")
 		s.awaitLog("up1 INT TERM worker=2 up2")
 	})
 }
 
-// awaitWitness returns the id of the process by which the guard notices Ctrl-C, once it differs
+// awaitProbe returns the id of the process by which the guard notices Ctrl-C, once it differs
 // from previous. Each Ctrl-C ends one.
-func (s *signalTrial) awaitWitness(previous string) (pid string) {
+func (s *signalTrial) awaitProbe(previous string) (pid string) {
 	need.Program(s.T, "pgrep")
 	clitest.Until(s.cluster, "the guard is ready", func() (bool, string) {
 		out, err := exec.Command("pgrep", "--session", fmt.Sprint(s.doozer.Process.Pid), "--full", "doozer_witness").CombinedOutput()
@@ -212,7 +212,7 @@ func (s *signalTrial) awaitWitness(previous string) (pid string) {
 
 // typeCtrlC types Ctrl-C, as soon as the guard can notice that.
 func (s *signalTrial) typeCtrlC(keyboard *os.File) {
-	s.awaitWitness("")
+	s.awaitProbe("")
 	_, err := keyboard.WriteString("\x03")
 	s.check(err)
 }

@@ -7,12 +7,12 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/rollout"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
-// startup has the settings among which an instance chooses for the first start.
-type startup struct {
+// startupChoices has the settings among which an instance chooses for the first start.
+type startupChoices struct {
 	stored settings
 	cached variables // nil without a usable cache
 	// proved are the settings that the lock's memo names, if they can be read.
@@ -25,7 +25,7 @@ type startup struct {
 //
 // The proved settings serve only during a change. An application that was stopped, and whose
 // database has moved since, must not come back with the old one.
-func (s *startup) fallback(cachePath string) (_ settings, description string) {
+func (s *startupChoices) fallback(cachePath string) (_ settings, description string) {
 	if s.isChanging && s.proved.variables != nil || s.proved.has(s.cached) {
 		return s.proved, fmt.Sprintf("the variables of rev %d, which were proved last", s.proved.written)
 	}
@@ -34,7 +34,7 @@ func (s *startup) fallback(cachePath string) (_ settings, description string) {
 
 // chooseFirst returns the settings to start with, and the ones to go back to if those fail. The
 // latter may be zero. err is that of readStartup.
-func (c *command) chooseFirst(s *startup, err error) (first, fallback settings, _ error) {
+func (c *command) chooseFirst(s *startupChoices, err error) (first, fallback settings, _ error) {
 	if errors.Is(err, client.ErrDenied) {
 		c.cache.deny()
 	}
@@ -48,7 +48,7 @@ func (c *command) chooseFirst(s *startup, err error) (first, fallback settings, 
 	fallback, description := s.fallback(c.cache.path)
 	switch {
 	case err != nil && fallback.variables != nil:
-		c.Warn(cli.Reason(err) + "; starting " + c.argv[0] + " with " + description)
+		c.Warn(cli.ErrorText(err) + "; starting " + c.argv[0] + " with " + description)
 		return fallback, settings{}, nil
 	case c.once, s.stored.has(fallback.variables):
 		return s.stored, settings{}, err
@@ -57,7 +57,7 @@ func (c *command) chooseFirst(s *startup, err error) (first, fallback settings, 
 }
 
 // readStartup fills in s. After an error, it has what was read until then.
-func (c *command) readStartup(ctx context.Context, s *startup) error {
+func (c *command) readStartup(ctx context.Context, s *startupChoices) error {
 	if c.cache.path != "" {
 		db, err := c.Open(ctx, client.WithoutWait()) // only to tell the store from others
 		if err != nil {
@@ -70,7 +70,7 @@ func (c *command) readStartup(ctx context.Context, s *startup) error {
 	}
 	if s.cached != nil {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, cachePatience)
+		ctx, cancel = context.WithTimeout(ctx, cacheWait)
 		defer cancel()
 	}
 	return c.WithUnbounded(ctx, func(ctx context.Context, db *client.Client) (err error) {
@@ -104,7 +104,7 @@ func (c *command) readStartup(ctx context.Context, s *startup) error {
 
 // readProved sets s.proved and s.isChanging. It leaves out what it can't read: the history may have
 // dropped a rev, and the first turn reports a denial.
-func (c *command) readProved(ctx context.Context, db *client.Client, s *startup) {
+func (c *command) readProved(ctx context.Context, db *client.Client, s *startupChoices) {
 	latest := s.stored.rev
 	memo, _ := rollout.ReadMemo(ctx, db, c.lock, client.AtRev(latest))
 	if memo.Proved <= 0 || max(memo.Proved, memo.Failed) > latest { // a copy from another store has later revs
@@ -114,7 +114,7 @@ func (c *command) readProved(ctx context.Context, db *client.Client, s *startup)
 	if s.proved.has(s.stored.variables) {
 		return
 	}
-	entries, _ := readDir(ctx, db, line.Root+"/"+c.lock+"/e", latest)
+	entries, _ := readDir(ctx, db, lockqueue.Root+"/"+c.lock+"/e", latest)
 	s.isChanging = len(entries) > 0
 	if !s.isChanging && memo.Failed > 0 {
 		failed, _ := c.read(ctx, db, memo.Failed, latest)

@@ -12,8 +12,8 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
 )
 
-// child is the command that watch --exec runs for every change.
-type child struct {
+// changeCommand is the command that watch --exec runs for every change.
+type changeCommand struct {
 	c     *command
 	path  string
 	argv  []string
@@ -21,25 +21,25 @@ type child struct {
 	guard *runner.Guard
 }
 
-// newChild looks up the program, so that a wrong name is reported before the first
+// newChangeCommand looks up the program, so that a wrong name is reported before the first
 // change. The caller must call close.
-func newChild(c *command, argv []string, grace time.Duration) (*child, error) {
+func newChangeCommand(c *command, argv []string, grace time.Duration) (*changeCommand, error) {
 	path, err := exec.LookPath(argv[0])
 	if err != nil {
 		return nil, err
 	}
 	guard, err := runner.Start(c.Env, nil)
-	return &child{c: c, path: path, argv: argv, grace: grace, guard: guard}, err
+	return &changeCommand{c: c, path: path, argv: argv, grace: grace, guard: guard}, err
 }
 
-func (ch *child) close() { ch.guard.Close() }
+func (cc *changeCommand) close() { cc.guard.Close() }
 
 // handler returns the function that runs the command for a change. If the command
 // fails and stop is set, the function returns the error. Otherwise, it only reports
 // the error.
-func (ch *child) handler(stop bool, report func(error)) func(context.Context, client.Event) error {
+func (cc *changeCommand) handler(stop bool, report func(error)) func(context.Context, client.Event) error {
 	return func(ctx context.Context, ev client.Event) error {
-		err := ch.run(ctx, ev)
+		err := cc.run(ctx, ev)
 		if err == nil || stop && ctx.Err() == nil {
 			return err
 		}
@@ -53,24 +53,24 @@ func (ch *child) handler(stop bool, report func(error)) func(context.Context, cl
 //
 // The value is passed on stdin, because it may contain any bytes and have a size of
 // up to 1 MiB.
-func (ch *child) run(ctx context.Context, ev client.Event) error {
-	exit, err := ch.guard.Run(runner.Job{Stop: ctx.Done(), Command: runner.Command{
-		Path: ch.path, Args: ch.argv, Input: ev.Value, HasInput: true, Grace: ch.grace,
+func (cc *changeCommand) run(ctx context.Context, ev client.Event) error {
+	exit, err := cc.guard.Run(runner.Job{Stop: ctx.Done(), Command: runner.Command{
+		Path: cc.path, Args: cc.argv, Input: ev.Value, HasInput: true, Grace: cc.grace,
 		Env: []string{"DOOZER_PATH=" + ev.Path, "DOOZER_REV=" + strconv.FormatInt(ev.Rev, 10), "DOOZER_KIND=" + kindOf(ev)},
 	}})
 	if errors.Is(err, runner.ErrGuardGone) { // the next change needs another guard
-		ch.close()
-		guard, startErr := runner.Start(ch.c.Env, nil)
+		cc.close()
+		guard, startErr := runner.Start(cc.c.Env, nil)
 		if startErr != nil {
 			return startErr
 		}
-		ch.guard = guard
+		cc.guard = guard
 	}
 	if err == nil {
 		err = exit.Err()
 	}
 	if err != nil {
-		return fmt.Errorf("%s for %s at rev %d: %w", ch.argv[0], ev.Path, ev.Rev, err)
+		return fmt.Errorf("%s for %s at rev %d: %w", cc.argv[0], ev.Path, ev.Rev, err)
 	}
 	return nil
 }

@@ -8,21 +8,21 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/inspect"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 )
 
 // heldLocks returns the names of the locks that have the entry of a live holder at or below path.
 // It ignores errors, so that a caller who can't read the locks can still delete its files, and it leaves
 // most of --timeout to the deletion.
 func (c *command) heldLocks(ctx context.Context, db *client.Client, path string) []string {
-	rest, ok := strings.CutPrefix(path+"/", line.Root+"/")
+	rest, ok := strings.CutPrefix(path+"/", lockqueue.Root+"/")
 	if !ok {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout.Limit/4)
 	defer cancel()
 	name, _, _ := strings.Cut(rest, "/e/")
-	queues, _ := line.All(ctx, db, strings.TrimSuffix(name, "/"))
+	queues, _ := lockqueue.ReadAll(ctx, db, strings.TrimSuffix(name, "/"))
 	held := map[string][]string{} // names by session
 	for _, q := range queues {
 		for _, e := range q.Entries[:q.Holders] {
@@ -31,7 +31,7 @@ func (c *command) heldLocks(ctx context.Context, db *client.Client, path string)
 			}
 		}
 	}
-	dead, _ := inspect.Read(ctx, db, func(m *inspect.Moment) (map[string]bool, error) {
+	dead, _ := inspect.Read(ctx, db, func(m *inspect.PinnedStore) (map[string]bool, error) {
 		dead := map[string]bool{}
 		for id := range held {
 			owner, _ := m.Owner(ctx, id)

@@ -83,7 +83,7 @@ func TestLogReadsFewOmittedValues(t *testing.T) {
 				}
 			}
 		}
-		f := &logFilter{read: read, limit: limit, omitted: func() {}}
+		f := &logFilter{read: read, limit: limit, onOmit: func() {}}
 		got := 0
 		for ev, err := range f.changes(t.Context(), true) {
 			if err != nil || ev.Path != setting.Path {

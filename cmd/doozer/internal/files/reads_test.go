@@ -72,7 +72,7 @@ func matches(pattern string, text fmt.Stringer) bool {
 
 // The age of a local read is printed to stderr, and included in JSON.
 func TestLocal(t *testing.T) {
-	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+	program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 		rev := n.Write(t, "/d/a", "x")
 		n.LoseMajority()
 		for _, verb := range [][]string{

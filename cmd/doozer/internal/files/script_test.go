@@ -172,7 +172,7 @@ func TestSavedScripts(t *testing.T) {
 	for name, input := range map[string]string{
 		"clean": clean, "CR LF": crlf, "without the last end": strings.TrimSuffix(crlf, "\r\n"),
 		"mark": "\xef\xbb\xbf" + clean, "mark, CR LF": "\xef\xbb\xbf" + crlf,
-		"UTF-16LE": clitest.Saved(crlf, binary.LittleEndian, true), "UTF-16BE": clitest.Saved(crlf, binary.BigEndian, true),
+		"UTF-16LE": clitest.EncodeUTF16(crlf, binary.LittleEndian, true), "UTF-16BE": clitest.EncodeUTF16(crlf, binary.BigEndian, true),
 	} {
 		text, err := cli.ReadText(strings.NewReader(input))
 		if err != nil {
@@ -185,12 +185,12 @@ func TestSavedScripts(t *testing.T) {
 		}
 	}
 	for input, want := range map[string]string{
-		clitest.Saved(clean, binary.LittleEndian, false): "UTF-16 without a byte-order mark",
-		clitest.Saved(clean, binary.BigEndian, false):    "UTF-16 without a byte-order mark",
-		"\xff\xfe\x00\x00s\x00\x00\x00":                  "UTF-32",
-		"\xff\xfes":                                      "truncated",
-		"\xff\xfes\x00\x00\xd8":                          "invalid",
-		"\x00\x00\xfe\xff\x00\x00\x00s":                  "UTF-32",
+		clitest.EncodeUTF16(clean, binary.LittleEndian, false): "UTF-16 without a byte-order mark",
+		clitest.EncodeUTF16(clean, binary.BigEndian, false):    "UTF-16 without a byte-order mark",
+		"\xff\xfe\x00\x00s\x00\x00\x00":                        "UTF-32",
+		"\xff\xfes":                                            "truncated",
+		"\xff\xfes\x00\x00\xd8":                                "invalid",
+		"\x00\x00\xfe\xff\x00\x00\x00s":                        "UTF-32",
 	} {
 		if _, err := cli.ReadText(strings.NewReader(input)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", input, err, want)

@@ -182,5 +182,5 @@ func explainTxn(t client.Txn, err error) error {
 	if cond.Kind == client.CondDirUnchanged {
 		return dirChangedError{cond}
 	}
-	return explainAhead(err, cond.Rev, "use the condition 'exists'")
+	return explainFutureRev(err, cond.Rev, "use the condition 'exists'")
 }

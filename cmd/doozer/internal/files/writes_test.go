@@ -229,7 +229,7 @@ func TestMadeButNotPrinted(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		for i, verb := range [][]string{{"add", "/a", "x"}, {"set", "/a", "y", "-o", "json"}, {"touch", "/a"}, {"del", "/a"}} {
 			var stderr bytes.Buffer
-			status := n.Run(t.Context(), append([]string{"-a", n.Addr}, verb...), nil, nil, clitest.Failing{Err: syscall.ENOSPC}, &stderr)
+			status := n.Run(t.Context(), append([]string{"-a", n.Addr}, verb...), nil, nil, clitest.FailingWriter{Err: syscall.ENOSPC}, &stderr)
 			want := fmt.Sprintf("doozer: %s /a: the change was made, at rev %d, but the result can't be printed: no space left on device\n", verb[0], i+11)
 			if status != cli.StatusError || stderr.String() != want {
 				t.Errorf("%v: status %d, stderr %q, want %q", verb, status, &stderr, want)

@@ -20,8 +20,8 @@ import (
 // errDrillFailed reports that a check of a fire drill failed.
 var errDrillFailed = errors.New("a check failed")
 
-// drills runs fire drills. Tests replace it with a fake.
-type drills interface {
+// drillRunner runs fire drills. Tests replace it with a fake.
+type drillRunner interface {
 	// List returns all drills, in the order in which they run.
 	List() []drill.Drill
 	// Run runs the drills selected by o. After an error, the report covers the
@@ -32,7 +32,7 @@ type drills interface {
 // command is one invocation of the verb.
 type command struct {
 	*cli.Env
-	drills drills
+	runner drillRunner
 }
 
 // drillFlags are the flags of firedrill.
@@ -108,7 +108,7 @@ It writes a report to --out, as text and as JSON.`,
 	cmd.Flags().BoolVar(&flags.keep, "keep", false, "keep the logs and data of the nodes even if all checks pass")
 	cmd.ValidArgsFunction = func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 		var names []string
-		for _, d := range c.drills.List() {
+		for _, d := range c.runner.List() {
 			names = append(names, d.Name+"\t"+d.Summary)
 		}
 		return names, cobra.ShellCompDirectiveNoFileComp
@@ -117,7 +117,7 @@ It writes a report to --out, as text and as JSON.`,
 
 // checkDrills rejects unknown names, and drills that this machine can't run.
 func (c *command) checkDrills(args []string) error {
-	all := c.drills.List()
+	all := c.runner.List()
 	for _, name := range args {
 		i := slices.IndexFunc(all, func(d drill.Drill) bool { return d.Name == name })
 		if i < 0 {
@@ -151,7 +151,7 @@ func (c *command) listDrills(args []string) error {
 		return cli.Usagef("--list shows all drills: remove the names")
 	}
 	t := cli.NewTable(c.Stdout, "", "")
-	for _, d := range c.drills.List() {
+	for _, d := range c.runner.List() {
 		if c.Format == cli.FormatJSON {
 			if err := cli.PrintJSON(c.Stdout, drillJSON{d.Name, d.Summary, d.Missing}); err != nil {
 				return err
@@ -168,16 +168,16 @@ func (c *command) listDrills(args []string) error {
 
 // Register adds the verb firedrill.
 func Register(env *cli.Env, root *cobra.Command) {
-	(&command{env, engine{}}).addFiredrill(root)
+	(&command{env, realRunner{}}).addFiredrill(root)
 }
 
-// engine runs the drills of package drill.
-type engine struct{}
+// realRunner runs the drills of package drill.
+type realRunner struct{}
 
-func (engine) List() []drill.Drill { return drill.Drills() }
+func (realRunner) List() []drill.Drill { return drill.Drills() }
 
-func (engine) Run(ctx context.Context, o drill.Options) (*drill.Report, error) {
-	return drill.Conduct(ctx, o)
+func (realRunner) Run(ctx context.Context, o drill.Options) (*drill.Report, error) {
+	return drill.Execute(ctx, o)
 }
 
 // nodesFlag is the size of a cluster that survives the loss of a node.

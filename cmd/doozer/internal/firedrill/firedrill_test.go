@@ -22,13 +22,13 @@ import (
 	"github.com/doozer-store/doozer/drill/report"
 )
 
-// fakeDrills returns fabricated reports.
-type fakeDrills struct {
+// fakeRunner returns fabricated reports.
+type fakeRunner struct {
 	run  func(ctx context.Context, o drill.Options) (*drill.Report, error)
 	seen []drill.Options
 }
 
-func (f *fakeDrills) List() []drill.Drill {
+func (f *fakeRunner) List() []drill.Drill {
 	return []drill.Drill{
 		{Name: "kill-leader", Summary: "kill -9 of the leader"},
 		{Name: "pause", Summary: "a node stands still"},
@@ -36,7 +36,7 @@ func (f *fakeDrills) List() []drill.Drill {
 	}
 }
 
-func (f *fakeDrills) Run(ctx context.Context, o drill.Options) (*drill.Report, error) {
+func (f *fakeRunner) Run(ctx context.Context, o drill.Options) (*drill.Report, error) {
 	f.seen = append(f.seen, o)
 	return f.run(ctx, o)
 }
@@ -51,7 +51,7 @@ func fakeReport(checks []drill.Check, names ...string) *drill.Report {
 			Drill:    name,
 			Seed:     uint64(i) + 1,
 			From:     at,
-			Harmed:   at + 2*time.Second,
+			Injected: at + 2*time.Second,
 			Healed:   at + 4*time.Second,
 			To:       at + 9*time.Second,
 			Outage:   14 * time.Millisecond,
@@ -69,11 +69,11 @@ func fakeReport(checks []drill.Check, names ...string) *drill.Report {
 
 // replaying returns an engine that reports the progress of each run in r, and then
 // returns r.
-func replaying(r *drill.Report) *fakeDrills {
-	return &fakeDrills{run: func(_ context.Context, o drill.Options) (*drill.Report, error) {
+func replaying(r *drill.Report) *fakeRunner {
+	return &fakeRunner{run: func(_ context.Context, o drill.Options) (*drill.Report, error) {
 		for i, run := range r.Runs {
 			o.Progress(drill.Progress{At: run.From, Drill: run.Drill, Rate: 100, Runs: i})
-			o.Progress(drill.Progress{At: run.Harmed, Drill: run.Drill, Fault: "kill -9 a", Outage: time.Millisecond, Runs: i})
+			o.Progress(drill.Progress{At: run.Injected, Drill: run.Drill, Fault: "kill -9 a", Outage: time.Millisecond, Runs: i})
 			o.Finished(run)
 		}
 		return r, nil
@@ -90,13 +90,13 @@ var fakeServer = func() string {
 }()
 
 // firedrill runs the verb with an engine.
-func firedrill(ctx context.Context, engine drills, args ...string) *clitest.Invocation {
+func firedrill(ctx context.Context, engine drillRunner, args ...string) *clitest.Invocation {
 	inv := &clitest.Invocation{}
 	inv.Status = firedrillTo(ctx, engine, &inv.Stdout, &inv.Stderr, append([]string{"--binary", fakeServer}, args...)...)
 	return inv
 }
 
-func firedrillTo(ctx context.Context, engine drills, stdout, stderr io.Writer, args ...string) int {
+func firedrillTo(ctx context.Context, engine drillRunner, stdout, stderr io.Writer, args ...string) int {
 	c := cli.New(nil, strings.NewReader(""), stdout, stderr)
 	root := c.Program("")
 	(&command{c, engine}).addFiredrill(root)
@@ -120,7 +120,7 @@ func TestFiredrillUsage(t *testing.T) {
 		{"-o yaml", "text or json"},
 	}
 	for _, tt := range tests {
-		inv := firedrill(t.Context(), &fakeDrills{}, strings.Fields(tt.args)...)
+		inv := firedrill(t.Context(), &fakeRunner{}, strings.Fields(tt.args)...)
 		if inv.Status != cli.StatusUsage || inv.Stdout.Len() > 0 || !strings.Contains(inv.Stderr.String(), tt.want) ||
 			!strings.HasSuffix(inv.Stderr.String(), "see 'doozer firedrill --help'\n") {
 			t.Errorf("%s: status %d, stdout %q, stderr %q", tt.args, inv.Status, &inv.Stdout, &inv.Stderr)
@@ -158,7 +158,7 @@ func TestFiredrillRefuses(t *testing.T) {
 		for i := range args {
 			args[i] = paths.Replace(args[i])
 		}
-		status := firedrillTo(t.Context(), &fakeDrills{}, &stdout, &stderr, args...)
+		status := firedrillTo(t.Context(), &fakeRunner{}, &stdout, &stderr, args...)
 		if status != cli.StatusError || stdout.Len() > 0 || !strings.Contains(stderr.String(), tt.want) || strings.Count(stderr.String(), "\n") != 1 {
 			t.Errorf("%s: status %d, stdout %q, stderr %q", tt.args, status, &stdout, &stderr)
 		}
@@ -169,7 +169,7 @@ func TestFiredrillRefuses(t *testing.T) {
 }
 
 func TestFiredrillList(t *testing.T) {
-	inv := firedrill(t.Context(), &fakeDrills{}, "--list")
+	inv := firedrill(t.Context(), &fakeRunner{}, "--list")
 	want := `kill-leader  kill -9 of the leader
 pause        a node stands still
 slow-disk    fsync takes long
@@ -178,7 +178,7 @@ slow-disk    fsync takes long
 	if inv.Status != cli.StatusDone || inv.Stdout.String() != want {
 		t.Errorf("status %d, stdout\n%s", inv.Status, &inv.Stdout)
 	}
-	inv = firedrill(t.Context(), &fakeDrills{}, "--list", "-o", "json")
+	inv = firedrill(t.Context(), &fakeRunner{}, "--list", "-o", "json")
 	if inv.Status != cli.StatusDone || !strings.HasPrefix(inv.Stdout.String(), `{"name":"kill-leader","summary":"kill -9 of the leader"}`+"\n") {
 		t.Errorf("status %d, stdout\n%s", inv.Status, &inv.Stdout)
 	}
@@ -241,11 +241,11 @@ func TestFiredrillFailed(t *testing.T) {
 		t.Errorf("kept: %v", list)
 	}
 	for _, err := range []error{syscall.EPIPE, syscall.ENOSPC} {
-		if status := firedrillTo(t.Context(), replaying(bad), clitest.Failing{Err: err}, io.Discard, "--binary", fakeServer); status != cli.StatusCondition {
+		if status := firedrillTo(t.Context(), replaying(bad), clitest.FailingWriter{Err: err}, io.Discard, "--binary", fakeServer); status != cli.StatusCondition {
 			t.Errorf("%v: status %d", err, status)
 		}
 	}
-	status := firedrillTo(t.Context(), replaying(fakeReport(nil, "pause")), clitest.Failing{Err: syscall.EPIPE}, io.Discard, "--binary", fakeServer)
+	status := firedrillTo(t.Context(), replaying(fakeReport(nil, "pause")), clitest.FailingWriter{Err: syscall.EPIPE}, io.Discard, "--binary", fakeServer)
 	if status != cli.StatusDone {
 		t.Errorf("passed, with stdout closed: status %d", status)
 	}
@@ -272,7 +272,7 @@ func TestFiredrillInterrupted(t *testing.T) {
 	for _, part := range []bool{true, false} {
 		dir, tmp := clitest.DrillDirs(t)
 		ctx, cancel := context.WithCancel(t.Context())
-		engine := &fakeDrills{run: func(ctx context.Context, o drill.Options) (*drill.Report, error) {
+		engine := &fakeRunner{run: func(ctx context.Context, o drill.Options) (*drill.Report, error) {
 			cancel()
 			<-ctx.Done()
 			if !part {
@@ -298,7 +298,7 @@ func TestFiredrillInterrupted(t *testing.T) {
 
 func TestFiredrillTimeout(t *testing.T) {
 	clitest.DrillDirs(t)
-	engine := &fakeDrills{run: func(ctx context.Context, o drill.Options) (*drill.Report, error) {
+	engine := &fakeRunner{run: func(ctx context.Context, o drill.Options) (*drill.Report, error) {
 		<-ctx.Done()
 		return fakeReport([]drill.Check{}, "pause"), nil
 	}}
@@ -312,7 +312,7 @@ func TestFiredrillTimeout(t *testing.T) {
 // directory is printed.
 func TestFiredrillBreaks(t *testing.T) {
 	dir, tmp := clitest.DrillDirs(t)
-	engine := &fakeDrills{run: func(context.Context, drill.Options) (*drill.Report, error) {
+	engine := &fakeRunner{run: func(context.Context, drill.Options) (*drill.Report, error) {
 		return nil, errors.New("node a ended: status 2")
 	}}
 	inv := firedrill(t.Context(), engine)
@@ -331,7 +331,7 @@ func TestFiredrillBreaks(t *testing.T) {
 func TestFiredrillTwoAtOnce(t *testing.T) {
 	clitest.DrillDirs(t)
 	now := time.Now()
-	var a, b drillPlaces
+	var a, b drillPaths
 	if err := errors.Join(a.makeOut("", now), b.makeOut("", now)); err != nil || a.out == b.out {
 		t.Errorf("%v: %s and %s", err, a.out, b.out)
 	}
@@ -340,7 +340,7 @@ func TestFiredrillTwoAtOnce(t *testing.T) {
 		t.Errorf("files in the directory: %v", list)
 	}
 	// removeOut does not remove a directory that existed before.
-	var mine drillPlaces
+	var mine drillPaths
 	if err := mine.makeOut(a.out, now); err != nil {
 		t.Fatal(err)
 	}
@@ -378,7 +378,7 @@ func screen(t *testing.T, text string) (lines []string) {
 // remain.
 func TestFiredrillTerminal(t *testing.T) {
 	var b bytes.Buffer
-	l := &live{out: bufio.NewWriter(&b), terminal: true, title: "3 nodes", total: 2}
+	l := &progressDisplay{out: bufio.NewWriter(&b), terminal: true, title: "3 nodes", total: 2}
 	l.progress(drill.Progress{})
 	l.progress(drill.Progress{At: time.Second, Drill: "pause", Rate: 1000})
 	l.progress(drill.Progress{

@@ -22,13 +22,13 @@ const (
 	sparkEvery = 250 * time.Millisecond
 )
 
-// live shows the progress of drills. On a terminal, it updates a few progress lines
+// progressDisplay shows the progress of drills. On a terminal, it updates a few progress lines
 // below the results of finished drills. Otherwise it prints one line when a drill
 // starts, and one when it finishes. Only one goroutine at a time uses it.
 //
 // It ignores write errors, because the drills continue and the report is complete
 // anyway.
-type live struct {
+type progressDisplay struct {
 	out      *bufio.Writer
 	terminal bool
 	title    string
@@ -40,10 +40,10 @@ type live struct {
 	sparkAt time.Duration
 }
 
-// newLive returns a live that writes to stdout, or to stderr if stdout is used for
+// newProgressDisplay returns a live that writes to stdout, or to stderr if stdout is used for
 // JSON.
-func (c *command) newLive(flags *drillFlags) *live {
-	l := &live{out: c.Stdout, title: fmt.Sprintf("%d nodes", flags.nodes)}
+func (c *command) newProgressDisplay(flags *drillFlags) *progressDisplay {
+	l := &progressDisplay{out: c.Stdout, title: fmt.Sprintf("%d nodes", flags.nodes)}
 	to := c.Out
 	if c.Format == cli.FormatJSON {
 		l.out = bufio.NewWriter(c.Stderr)
@@ -62,7 +62,7 @@ func (c *command) newLive(flags *drillFlags) *live {
 		// A name that is given twice runs only once.
 		l.total = len(slices.Compact(slices.Sorted(slices.Values(flags.names))))
 	default:
-		for _, d := range c.drills.List() {
+		for _, d := range c.runner.List() {
 			if d.Missing == "" {
 				l.total++
 			}
@@ -72,89 +72,89 @@ func (c *command) newLive(flags *drillFlags) *live {
 }
 
 // progress shows the current state. It is the callback drill.Options.Progress.
-func (l *live) progress(p drill.Progress) {
-	if p.Drill != l.drill {
-		l.drill = p.Drill
-		if !l.terminal && p.Drill != "" {
-			fmt.Fprintf(l.out, "       %-18s  %s\n", cli.Plain(p.Drill), l.position(p.Runs))
+func (pd *progressDisplay) progress(p drill.Progress) {
+	if p.Drill != pd.drill {
+		pd.drill = p.Drill
+		if !pd.terminal && p.Drill != "" {
+			fmt.Fprintf(pd.out, "       %-18s  %s\n", cli.Escape(p.Drill), pd.position(p.Runs))
 		}
 	}
-	if l.terminal {
-		l.recordRate(p)
-		l.paint(p)
+	if pd.terminal {
+		pd.recordRate(p)
+		pd.paint(p)
 	}
-	l.out.Flush()
+	pd.out.Flush()
 }
 
 // finished shows the result of a run. It is the callback drill.Options.Finished.
-func (l *live) finished(run drill.Run) {
-	l.wipe()
-	fmt.Fprintln(l.out, report.Line(run))
-	l.out.Flush()
+func (pd *progressDisplay) finished(run drill.Run) {
+	pd.wipe()
+	fmt.Fprintln(pd.out, report.Line(run))
+	pd.out.Flush()
 	// The same drill may start again.
-	l.drill = ""
+	pd.drill = ""
 }
 
 // end clears the progress lines.
-func (l *live) end() {
-	l.wipe()
-	fmt.Fprintln(l.out)
-	l.out.Flush()
+func (pd *progressDisplay) end() {
+	pd.wipe()
+	fmt.Fprintln(pd.out)
+	pd.out.Flush()
 }
 
 // position returns the number of the current run.
-func (l *live) position(before int) string {
-	if l.total == 0 {
+func (pd *progressDisplay) position(before int) string {
+	if pd.total == 0 {
 		return fmt.Sprintf("run %d", before+1)
 	}
-	return fmt.Sprintf("%d of %d", before+1, max(l.total, before+1))
+	return fmt.Sprintf("%d of %d", before+1, max(pd.total, before+1))
 }
 
 // recordRate records the rate for the sparkline.
-func (l *live) recordRate(p drill.Progress) {
-	if p.At < l.sparkAt {
+func (pd *progressDisplay) recordRate(p drill.Progress) {
+	if p.At < pd.sparkAt {
 		return
 	}
-	l.sparkAt = p.At + sparkEvery
-	l.spark = append(l.spark, p.Rate)
-	l.spark = l.spark[max(0, len(l.spark)-sparkWidth):]
+	pd.sparkAt = p.At + sparkEvery
+	pd.spark = append(pd.spark, p.Rate)
+	pd.spark = pd.spark[max(0, len(pd.spark)-sparkWidth):]
 }
 
 // paint replaces the progress lines. It disables line wrapping, so that a long line
 // does not take two lines on the screen.
-func (l *live) paint(p drill.Progress) {
+func (pd *progressDisplay) paint(p drill.Progress) {
 	name := p.Drill
 	fault := cmp.Or(p.Fault, "none")
 	outage := "none"
 	if name == "" {
 		name = "starting a cluster"
 	} else {
-		name += ", " + l.position(p.Runs)
+		name += ", " + pd.position(p.Runs)
 	}
 	if p.Outage > 0 {
-		outage = cli.Span(p.Outage)
+		outage = cli.DurationText(p.Outage)
 	}
 	checks := fmt.Sprintf("%d passed", p.Checks)
 	if p.Failed > 0 {
 		checks += fmt.Sprintf(", %d FAILED", p.Failed)
 	}
 	lines := []string{
-		fmt.Sprintf("%s  %s (%s)", clock(p.At), cli.Plain(name), l.title),
-		"  harm    " + cli.Plain(fault),
+		fmt.Sprintf("%s  %s (%s)", clock(p.At), cli.Escape(name), pd.title),
+		"  harm    " + cli.Escape(fault),
 		"  outage  " + outage,
-		fmt.Sprintf("  rate    %.0f/s, p99 %.1f ms  %s", p.Rate, float64(p.P99)/float64(time.Millisecond), sparkline(l.spark)),
+		fmt.Sprintf("  rate    %.0f/s, p99 %.1f ms  %s", p.Rate, float64(p.P99)/float64(time.Millisecond), sparkline(pd.spark)),
 		"  checks  " + checks,
 	}
-	l.wipe()
-	l.out.WriteString("\x1b[?7l" + strings.Join(lines, "\n") + "\x1b[?7h\n")
-	l.painted = len(lines)
+	pd.wipe()
+	pd.out.WriteString("\x1b[?7l" + strings.Join(lines, "\n") + "\x1b[?7h\n")
+	pd.painted = len(lines)
 }
 
 // wipe clears the progress lines.
-func (l *live) wipe() {
-	if l.painted > 0 {
-		fmt.Fprintf(l.out, "\r\x1b[%dA\x1b[J", l.painted)
-		l.painted = 0
+func (pd *progressDisplay) wipe() {
+	if pd.painted > 0 {
+		fmt.Fprintf(pd.out, "\r\x1b[%dA\x1b[J", pd.painted)
+		pd.painted = 0
 	}
 }
 

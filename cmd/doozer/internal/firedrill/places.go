@@ -26,18 +26,18 @@ const (
 // serverName is the name of the program that the drills test.
 const serverName = "doozerd"
 
-// drillPlaces holds the programs and directories of a fire drill. Concurrent drills
+// drillPaths holds the programs and directories of a fire drill. Concurrent drills
 // use different directories.
-type drillPlaces struct {
-	binary  string
-	old     string // doozerd of another version; "" if there is none
-	out     string // directory for the report; it exists and is writable
-	made    bool   // out was created by this drill
-	scratch string // directory for the nodes, empty at the start
+type drillPaths struct {
+	binary     string
+	old        string // doozerd of another version; "" if there is none
+	out        string // directory for the report; it exists and is writable
+	createdOut bool   // out was created by this drill
+	scratch    string // directory for the nodes, empty at the start
 }
 
-func (c *command) drillPlaces(ctx context.Context, flags *drillFlags) (*drillPlaces, error) {
-	p := &drillPlaces{}
+func (c *command) preparePaths(ctx context.Context, flags *drillFlags) (*drillPaths, error) {
+	p := &drillPaths{}
 	var err error
 	if p.binary, err = c.findServer(flags.binary); err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func executable(path string) (string, error) {
 
 // makeOut creates the directory for the report, and checks that it is writable. If
 // given is empty, it chooses a new name.
-func (p *drillPlaces) makeOut(given string, now time.Time) error {
+func (p *drillPaths) makeOut(given string, now time.Time) error {
 	p.out = given
 	if given == "" {
 		name := "firedrill-" + now.Format("20060102-150405")
@@ -128,7 +128,7 @@ func (p *drillPlaces) makeOut(given string, now time.Time) error {
 			p.out = name
 			err := os.Mkdir(p.out, 0o777)
 			if err == nil {
-				p.made = true
+				p.createdOut = true
 				return nil
 			}
 			if !errors.Is(err, fs.ErrExist) || i > maxDrillsASecond {
@@ -138,7 +138,7 @@ func (p *drillPlaces) makeOut(given string, now time.Time) error {
 		}
 	}
 	if _, err := os.Stat(given); errors.Is(err, fs.ErrNotExist) {
-		p.made = true
+		p.createdOut = true
 	}
 	if err := os.MkdirAll(given, 0o777); err != nil {
 		return err
@@ -152,8 +152,8 @@ func (p *drillPlaces) makeOut(given string, now time.Time) error {
 }
 
 // removeOut removes the directory if makeOut created it.
-func (p *drillPlaces) removeOut() {
-	if p.made {
+func (p *drillPaths) removeOut() {
+	if p.createdOut {
 		os.Remove(p.out)
 	}
 }

@@ -21,12 +21,12 @@ import (
 func (c *command) firedrill(ctx context.Context, flags *drillFlags) error {
 	ctx, stop := c.IfTimeoutGiven(ctx)
 	defer stop()
-	places, err := c.drillPlaces(ctx, flags)
+	places, err := c.preparePaths(ctx, flags)
 	if err != nil {
 		return err
 	}
-	live := c.newLive(flags)
-	rep, err := c.drills.Run(ctx, drill.Options{
+	live := c.newProgressDisplay(flags)
+	rep, err := c.runner.Run(ctx, drill.Options{
 		Binary: places.binary, Old: places.old, Dir: places.scratch, Nodes: int(flags.nodes), Seed: uint64(flags.seed),
 		For: time.Duration(flags.period), Drills: flags.names, Keys: flags.keys, Progress: live.progress, Finished: live.finished,
 	})
@@ -45,7 +45,7 @@ func (c *command) firedrill(ctx context.Context, flags *drillFlags) error {
 // concludeDrills writes the report, deletes logs and data that are no longer
 // needed, and returns the verdict as an error. err is the error that stopped the
 // run.
-func (c *command) concludeDrills(rep *drill.Report, err error, places *drillPlaces, flags *drillFlags) error {
+func (c *command) concludeDrills(rep *drill.Report, err error, places *drillPaths, flags *drillFlags) error {
 	verdict := report.Judge(rep)
 	kept := ""
 	if flags.keep || verdict == report.Failed || err != nil && !rep.Interrupted {

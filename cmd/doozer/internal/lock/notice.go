@@ -10,7 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/inspect"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
@@ -38,7 +38,7 @@ func (c *command) startNotice(ctx context.Context, s *session.Session) (stop fun
 		switch {
 		case ctx.Err() != nil:
 		case err != nil:
-			c.Warn("still waiting, and can't see for whom: " + cli.Reason(err))
+			c.Warn("still waiting, and can't see for whom: " + cli.ErrorText(err))
 		case whom != "":
 			c.Warn("waiting for " + whom)
 		}
@@ -54,11 +54,11 @@ func (c *command) startNotice(ctx context.Context, s *session.Session) (stop fun
 func (c *command) whoIsAhead(ctx context.Context, s *session.Session) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
-	queue, _, err := line.Read(ctx, s.Store(), c.Subject)
+	queue, _, err := lockqueue.Read(ctx, s.Store(), c.Subject)
 	if err != nil {
 		return "", err
 	}
-	ahead := slices.IndexFunc(queue.Entries, func(e line.Entry) bool { return e.Session == s.ID() })
+	ahead := slices.IndexFunc(queue.Entries, func(e lockqueue.Entry) bool { return e.Session == s.ID() })
 	if ahead < 0 {
 		ahead = len(queue.Entries)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
@@ -58,8 +58,8 @@ const (
 	slotFree     = "free" // never written
 )
 
-// slotAt is a slot and the state of its file.
-type slotAt struct {
+// storedSlot is a slot and the state of its file.
+type storedSlot struct {
 	slotFile
 	number int
 	rev    int64     // 0 if the file does not exist
@@ -67,10 +67,10 @@ type slotAt struct {
 }
 
 func slotPath(name string, number int) string {
-	return line.Root + "/" + name + "/val/" + strconv.Itoa(number)
+	return lockqueue.Root + "/" + name + "/val/" + strconv.Itoa(number)
 }
 
-func entryPrefix(name string) string { return line.Root + "/" + name + "/e/" }
+func entryPrefix(name string) string { return lockqueue.Root + "/" + name + "/e/" }
 
 // encode returns the contents of the file. Encoding can't fail, because all fields
 // are strings and numbers.
@@ -85,8 +85,8 @@ func (f slotFile) encode() []byte {
 
 // readSlots reads the slot files of a queue, in order. A slot whose file can't be
 // parsed has no holder.
-func readSlots(ctx context.Context, st session.Store, name string) (slots []slotAt, err error) {
-	for f, err := range st.Walk(ctx, line.Root+"/"+name+"/val/*") {
+func readSlots(ctx context.Context, st session.Store, name string) (slots []storedSlot, err error) {
+	for f, err := range st.Walk(ctx, lockqueue.Root+"/"+name+"/val/*") {
 		if err != nil {
 			return nil, err
 		}
@@ -94,20 +94,20 @@ func readSlots(ctx context.Context, st session.Store, name string) (slots []slot
 		if err != nil || number < 1 || f.Path != slotPath(name, number) {
 			continue
 		}
-		s := slotAt{number: number, rev: f.Rev, since: f.Time}
+		s := storedSlot{number: number, rev: f.Rev, since: f.Time}
 		if json.Unmarshal(f.Value, &s.slotFile) != nil || s.V != slotVersion || !strings.HasPrefix(s.Entry, entryPrefix(name)) {
 			s.slotFile = slotFile{}
 		}
 		slots = append(slots, s)
 	}
-	slices.SortFunc(slots, func(a, b slotAt) int { return a.number - b.number })
+	slices.SortFunc(slots, func(a, b storedSlot) int { return a.number - b.number })
 	return slots, nil
 }
 
 // claim claims a slot for a holder: its last slot if that is free, otherwise the
 // lowest free slot. It retries while the store is unavailable, until ctx is done.
 // If the place was lost, the error matches session.ErrLost.
-func claim(ctx context.Context, st session.Store, name string, p *line.Place, last int) (slotAt, error) {
+func claim(ctx context.Context, st session.Store, name string, p *lockqueue.Grant, last int) (storedSlot, error) {
 	for {
 		s, err := freeSlot(ctx, st, name, p.Path(), last)
 		if err == nil && s.Entry == p.Path() {
@@ -122,10 +122,10 @@ func claim(ctx context.Context, st session.Store, name string, p *line.Place, la
 		case errors.Is(err, client.ErrRevMismatch):
 			// Another holder has claimed the slot, or this holder has claimed it
 			// with an earlier request whose response was lost.
-		case !line.Transient(err):
-			return slotAt{}, err
+		case !lockqueue.Transient(err):
+			return storedSlot{}, err
 		case sleep.For(ctx, cli.RetryPause) != nil:
-			return slotAt{}, ctx.Err()
+			return storedSlot{}, ctx.Err()
 		}
 	}
 }
@@ -133,7 +133,7 @@ func claim(ctx context.Context, st session.Store, name string, p *line.Place, la
 // claimSlot claims the slot s if its file has not changed since it was read. After
 // an unknown outcome it repeats the same request until the outcome is known.
 // Otherwise a delayed request could claim a second slot.
-func claimSlot(ctx context.Context, name string, p *line.Place, s slotAt) (slotAt, error) {
+func claimSlot(ctx context.Context, name string, p *lockqueue.Grant, s storedSlot) (storedSlot, error) {
 	path := slotPath(name, s.number)
 	conds := []client.Cond{client.Missing(path)}
 	if s.rev != 0 {
@@ -146,7 +146,7 @@ func claimSlot(ctx context.Context, name string, p *line.Place, s slotAt) (slotA
 	s.slotFile = slotFile{State: slotStarting, Entry: p.Path(), Host: host, Exit: s.Exit}
 	for {
 		_, err := p.Txn(ctx, client.Txn{If: conds, Do: []client.Op{client.SetOp(path, s.encode())}})
-		if err == nil || !line.Transient(err) {
+		if err == nil || !lockqueue.Transient(err) {
 			return s, err
 		}
 		if sleep.For(ctx, cli.RetryPause) != nil {
@@ -156,10 +156,10 @@ func claimSlot(ctx context.Context, name string, p *line.Place, s slotAt) (slotA
 }
 
 // freeSlot returns the slot whose file names the entry own, otherwise a free slot.
-func freeSlot(ctx context.Context, st session.Store, name, own string, last int) (slotAt, error) {
+func freeSlot(ctx context.Context, st session.Store, name, own string, last int) (storedSlot, error) {
 	slots, err := readSlots(ctx, st, name)
 	if err != nil {
-		return slotAt{}, err
+		return storedSlot{}, err
 	}
 	for _, s := range slots {
 		if s.Entry == own {
@@ -169,7 +169,7 @@ func freeSlot(ctx context.Context, st session.Store, name, own string, last int)
 	present := map[string]bool{}
 	for f, err := range st.Walk(ctx, entryPrefix(name)+"*", client.NoValues()) {
 		if err != nil {
-			return slotAt{}, err
+			return storedSlot{}, err
 		}
 		present[f.Path] = true
 	}
@@ -179,8 +179,8 @@ func freeSlot(ctx context.Context, st session.Store, name, own string, last int)
 // pickSlot returns slot number last if it is free, otherwise the lowest free slot.
 // With --count N, there are at most N-1 other holders, so the result is from 1 to
 // N.
-func pickSlot(slots []slotAt, present map[string]bool, last int) slotAt {
-	byNumber := map[int]slotAt{}
+func pickSlot(slots []storedSlot, present map[string]bool, last int) storedSlot {
+	byNumber := map[int]storedSlot{}
 	for _, s := range slots {
 		byNumber[s.number] = s
 	}

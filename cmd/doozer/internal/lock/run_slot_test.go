@@ -13,7 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/inspect"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/internal/sys/backoff"
@@ -22,7 +22,7 @@ import (
 func TestRunBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const s = time.Second
-		p := pauses{backoff.Backoff{Min: s, Max: 6 * s}}
+		p := resettingBackoff{backoff.Backoff{Min: s, Max: 6 * s}}
 		for i, tt := range []struct{ ran, most time.Duration }{
 			{0, s}, {0, 2 * s}, {6 * s, 4 * s}, {0, 6 * s}, {0, 6 * s}, {6*s + 1, s}, {0, 2 * s}, {0, 4 * s},
 		} {
@@ -36,9 +36,9 @@ func TestRunBackoff(t *testing.T) {
 }
 
 func TestRunPickSlot(t *testing.T) {
-	slots := func(entries string) (list []slotAt) { // for example "1a 3b"
+	slots := func(entries string) (list []storedSlot) { // for example "1a 3b"
 		for s := range strings.FieldsSeq(entries) {
-			list = append(list, slotAt{number: int(s[0] - '0'), rev: 1, Entry: strings.Trim(s[1:], "-")})
+			list = append(list, storedSlot{number: int(s[0] - '0'), rev: 1, Entry: strings.Trim(s[1:], "-")})
 		}
 		return list
 	}
@@ -84,9 +84,9 @@ func (b *runBubble) join() (*session.Session, *fakestore.Client) {
 	return p.Session, p.Client
 }
 
-func (b *runBubble) enter(s *session.Session, count int) *line.Place {
+func (b *runBubble) enter(s *session.Session, count int) *lockqueue.Grant {
 	b.t.Helper()
-	p, err := line.Enter(b.t.Context(), s, line.Spec{Name: "web", Mode: runMode, Limit: count})
+	p, err := lockqueue.Enter(b.t.Context(), s, lockqueue.Spec{Name: "web", Mode: runMode, Limit: count})
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -102,8 +102,8 @@ func TestRunClaim(t *testing.T) {
 		const n = 5
 		type taken struct {
 			s *session.Session
-			p *line.Place
-			slotAt
+			p *lockqueue.Grant
+			storedSlot
 		}
 		got := make(chan taken, n)
 		for i := range n {
@@ -157,7 +157,7 @@ func TestRunClaim(t *testing.T) {
 			if slot, err := claim(t.Context(), h.s.Store(), "web", p, number); err != nil || slot.number != number {
 				t.Errorf("returned to slot %d, want %d: %v", slot.number, number, err)
 			}
-			if _, err := claim(t.Context(), h.s.Store(), "web", h.p, 0); !errors.Is(err, line.ErrReleased) {
+			if _, err := claim(t.Context(), h.s.Store(), "web", h.p, 0); !errors.Is(err, lockqueue.ErrReleased) {
 				t.Errorf("after the release: %v", err)
 			}
 		}
@@ -185,7 +185,7 @@ func TestRunRows(t *testing.T) {
 		b.enter(second, 2)
 		b.st.Set("/lock/web/e/0123456789abcdef0123456789abcdef-1", `{"v":1}`)
 		third, _ := b.join()
-		life, err := third.Life(t.Context())
+		life, err := third.Generation(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -218,27 +218,27 @@ func TestRunRows(t *testing.T) {
 func TestRunRecount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &runBubble{t, fakestore.New()}
-		if err := line.SetLimit(t.Context(), b.st.Client(), "web", runMode, 3); !errors.Is(err, client.ErrNotExist) {
+		if err := lockqueue.SetLimit(t.Context(), b.st.Client(), "web", runMode, 3); !errors.Is(err, client.ErrNotExist) {
 			t.Error(err)
 		}
 		s, c := b.join()
 		b.enter(s, 1)
-		if err := line.SetLimit(t.Context(), c, "web", "mutex", 3); !errors.Is(err, line.ErrConf) {
+		if err := lockqueue.SetLimit(t.Context(), c, "web", "mutex", 3); !errors.Is(err, lockqueue.ErrConf) {
 			t.Error(err)
 		}
-		if err := line.SetLimit(t.Context(), c, "web", runMode, 3); err != nil {
+		if err := lockqueue.SetLimit(t.Context(), c, "web", runMode, 3); err != nil {
 			t.Fatal(err)
 		}
-		if conf, err := line.ReadConf(t.Context(), c, "web"); err != nil || conf.Limit != 3 || conf.Mode != runMode {
+		if conf, err := lockqueue.ReadConf(t.Context(), c, "web"); err != nil || conf.Limit != 3 || conf.Mode != runMode {
 			t.Error(conf, err)
 		}
-		if _, err := line.Enter(t.Context(), s, line.Spec{Name: "web", Mode: runMode, Limit: 1}); !errors.Is(err, line.ErrConf) {
+		if _, err := lockqueue.Enter(t.Context(), s, lockqueue.Spec{Name: "web", Mode: runMode, Limit: 1}); !errors.Is(err, lockqueue.ErrConf) {
 			t.Error(err)
 		}
 		b.enter(s, 3)
 		b.enter(s, 3)
-		for _, limit := range []int{0, line.MaxLimit + 1} {
-			if err := line.SetLimit(t.Context(), c, "web", runMode, limit); !errors.Is(err, line.ErrBadLimit) {
+		for _, limit := range []int{0, lockqueue.MaxLimit + 1} {
+			if err := lockqueue.SetLimit(t.Context(), c, "web", runMode, limit); !errors.Is(err, lockqueue.ErrBadLimit) {
 				t.Error(limit, err)
 			}
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/httpsession"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
@@ -142,7 +142,7 @@ func TestShortWaitFindsLockHeld(t *testing.T) {
 		r := &holder{c: &command{env}, wait: time.Millisecond}
 		r.acquire = func(ctx context.Context, _ *session.Session, try bool) (turn, error) {
 			if try {
-				return nil, line.ErrHeld
+				return nil, lockqueue.ErrHeld
 			}
 			<-ctx.Done()
 			return nil, client.ErrUnreachable
@@ -303,7 +303,7 @@ func TestWaitEndsInRequest(t *testing.T) {
 		r := &holder{c: &command{&cli.Env{Subject: "x"}}, wait: time.Millisecond}
 		r.acquire = func(ctx context.Context, _ *session.Session, try bool) (turn, error) {
 			if try {
-				return nil, line.ErrHeld
+				return nil, lockqueue.ErrHeld
 			}
 			time.Sleep(r.wait)
 			return nil, context.DeadlineExceeded

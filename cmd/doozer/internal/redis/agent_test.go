@@ -49,13 +49,13 @@ func TestRedisAgentUsage(t *testing.T) {
 	}
 }
 
-// lostText summarizes the data that a failover lost.
+// lossText summarizes the data that a failover lost.
 func TestLostText(t *testing.T) {
 	t.Parallel()
-	h := failover.Hist{Lost: map[string]failover.Lost{
+	h := failover.Hist{Lost: map[string]failover.DataLoss{
 		"a": {Bytes: 90, Commands: 3, File: "lost-g-7.resp"}, "b": {Bytes: 2048, Commands: -1, Keys: 400, File: "kept-g-7.rdb"}, "c": {Bytes: 5, Commands: -1},
 	}}
-	if got, want := lostText(h), "a: 3 commands, b: a copy of 400 keys, c: 5 B, not saved"; got != want {
+	if got, want := lossText(h), "a: 3 commands, b: a copy of 400 keys, c: 5 B, not saved"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
@@ -97,16 +97,16 @@ func TestPlaces(t *testing.T) {
 	two.dir.values = []string{"b=/b", "/d"}
 	for _, tt := range []struct {
 		flags *agentFlags
-		want  []place
+		want  []localServer
 	}{
-		{flags("a=h:1"), []place{{"a", "h:1", "h:1", "h-1", "", "/d/a", 100}}},
-		{one, []place{{"g", "h:1", "y:2", "y-2", "", "/d=e", 100}}},
-		{two, []place{
+		{flags("a=h:1"), []localServer{{"a", "h:1", "h:1", "h-1", "", "/d/a", 100}}},
+		{one, []localServer{{"g", "h:1", "y:2", "y-2", "", "/d=e", 100}}},
+		{two, []localServer{
 			{"a", "127.0.0.1:1", "10.0.0.1:1", "n", "/etc/x=y", "/d/a", 0},
 			{"b", "127.0.0.1:2", "[::1]:9", "n", "/etc/x=y", "/b", 7},
 		}},
 	} {
-		got, err := tt.flags.places()
+		got, err := tt.flags.localServers()
 		if err != nil || !slices.Equal(got, tt.want) {
 			t.Errorf("%+v, %v, want %+v", got, err, tt.want)
 		}

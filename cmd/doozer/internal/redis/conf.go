@@ -129,7 +129,7 @@ func (c *command) redisConf(ctx context.Context, db *client.Client, group string
 	}
 	fields := confFields(conf)
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
-		fmt.Fprintf(c.Stdout, "%s=%s\n", key, cli.Plain(confText(fields[key])))
+		fmt.Fprintf(c.Stdout, "%s=%s\n", key, cli.Escape(confText(fields[key])))
 	}
 	return nil
 }

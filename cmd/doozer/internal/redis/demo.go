@@ -67,7 +67,7 @@ func (c *command) redisDemo(ctx context.Context) error {
 		return err
 	}
 	redis.SetLogger(&logging.VoidLogger{})
-	err = testbed.RunSolo("demo", dir, nil, func(t testbed.TB) {
+	err = testbed.RunStandalone("demo", dir, nil, func(t testbed.TB) {
 		ctx, cancel := context.WithTimeoutCause(ctx, demoLimit, fmt.Errorf("not done after %v", demoLimit))
 		defer cancel()
 		ctx, stop := context.WithCancelCause(ctx)

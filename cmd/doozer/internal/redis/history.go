@@ -68,7 +68,7 @@ func (c *command) redisHistory(_ context.Context, _ *client.Client, group *failo
 			text += "+"
 		}
 		err := t.Add(histJSON{Group: v.Group, Hist: h, TookMs: took}, strconv.FormatInt(h.Epoch, 10), c.Stamp(time.UnixMilli(h.Began)),
-			cli.Cell(h.From), cli.Plain(h.To), text, lostText(h), cli.Cell(h.Why))
+			cli.Cell(h.From), cli.Escape(h.To), text, lossText(h), cli.Cell(h.Why))
 		if err != nil {
 			return err
 		}
@@ -80,8 +80,8 @@ func (c *command) redisHistory(_ context.Context, _ *client.Client, group *failo
 // records, only the reason shows that.
 func handedOver(h failover.Hist) bool { return h.HandedOver || h.Why == failover.VerbSwitch }
 
-// lostText summarizes the lost data.
-func lostText(h failover.Hist) string {
+// lossText summarizes the lost data.
+func lossText(h failover.Hist) string {
 	if len(h.Lost)+len(h.Deletions) == 0 && h.From != "" && !handedOver(h) {
 		return "unknown"
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
-// place is a redis-server for which this process is the agent.
-type place struct {
+// localServer is a redis-server for which this process is the agent.
+type localServer struct {
 	group, redis, announce, name, authFile, dir string
 	priority                                    int
 }
@@ -59,9 +59,9 @@ func (f *valueFlag) valueFor(group string, groups []string) (value string, own b
 	return value, own, nil
 }
 
-// places returns all servers that the command line names: a single one with
+// localServers returns all servers that the command line names: a single one with
 // --group, otherwise one for each --redis GROUP=HOST:PORT.
-func (f *agentFlags) places() ([]place, error) {
+func (f *agentFlags) localServers() ([]localServer, error) {
 	if f.group != "" {
 		if len(f.redis.values) == 0 {
 			return nil, cli.Usagef("missing flag --redis")
@@ -70,8 +70,8 @@ func (f *agentFlags) places() ([]place, error) {
 		if strings.Contains(redis, "=") {
 			return nil, cli.Usagef("--redis %s already names its group: remove --group", redis)
 		}
-		p, err := f.place(f.group, redis, nil)
-		return []place{p}, err
+		p, err := f.localServer(f.group, redis, nil)
+		return []localServer{p}, err
 	}
 	var groups, addrs []string
 	for _, v := range f.redis.values {
@@ -88,9 +88,9 @@ func (f *agentFlags) places() ([]place, error) {
 	if len(groups) == 0 {
 		return nil, cli.Usagef("missing flag --group")
 	}
-	var list []place
+	var list []localServer
 	for i, group := range groups {
-		p, err := f.place(group, addrs[i], groups)
+		p, err := f.localServer(group, addrs[i], groups)
 		if err != nil {
 			return nil, err
 		}
@@ -99,10 +99,10 @@ func (f *agentFlags) places() ([]place, error) {
 	return list, nil
 }
 
-// place returns the settings of one server, with defaults for those that were not
+// localServer returns the settings of one server, with defaults for those that were not
 // given.
-func (f *agentFlags) place(group, redis string, groups []string) (place, error) {
-	p := place{group: group, redis: redis, priority: 100}
+func (f *agentFlags) localServer(group, redis string, groups []string) (localServer, error) {
+	p := localServer{group: group, redis: redis, priority: 100}
 	if err := checkGroup(group); err != nil {
 		return p, cli.Usagef("%w", err)
 	}

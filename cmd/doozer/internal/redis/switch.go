@@ -121,7 +121,7 @@ func (c *command) sendCommand(ctx context.Context, f *redisFlags, cmd failover.C
 		if cmd.Verb == failover.VerbSwitch && slices.ContainsFunc(v.History, elected) {
 			c.Warn("the old master could not hand over, so writes may be lost: see 'doozer redis history'")
 		}
-		return c.Print(fmt.Sprintf("%s is the master, at %s, epoch %d.%s", cli.Plain(j.Node), cli.Plain(j.Addr), j.Epoch, took), j)
+		return c.Print(fmt.Sprintf("%s is the master, at %s, epoch %d.%s", cli.Escape(j.Node), cli.Escape(j.Addr), j.Epoch, took), j)
 	})
 }
 

@@ -11,17 +11,17 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
-// awaitChange waits until a file that p has read changes. If limit is not 0, it
+// awaitChange waits until a file that ex has read changes. If limit is not 0, it
 // waits at most that long.
-func (p *page) awaitChange(limit time.Duration) error {
-	ctx, cancel := context.WithCancel(p.ctx)
+func (ex *execution) awaitChange(limit time.Duration) error {
+	ctx, cancel := context.WithCancel(ex.ctx)
 	defer cancel()
 	if limit > 0 {
 		var stop context.CancelFunc
 		ctx, stop = context.WithTimeout(ctx, limit)
 		defer stop()
 	}
-	waits := p.waits(ctx)
+	waits := ex.waits(ctx)
 	var wg sync.WaitGroup
 	errs := make([]error, len(waits))
 	for i, wait := range waits {
@@ -40,21 +40,21 @@ func (p *page) awaitChange(limit time.Duration) error {
 	return errors.Join(errs...)
 }
 
-// waits returns a function for each watch that p needs. Each returns after a change.
-func (p *page) waits(ctx context.Context) (waits []func() error) {
-	isUsed := p.usedLists()
+// waits returns a function for each watch that ex needs. Each returns after a change.
+func (ex *execution) waits(ctx context.Context) (waits []func() error) {
+	isUsed := ex.usedLists()
 	listed := map[string]bool{}
-	for _, files := range p.read {
+	for _, files := range ex.dependencies {
 		path := files.Globs[0]
-		glob := p.reader.files[path].glob
+		glob := ex.reader.files[path].glob
 		switch {
-		case p.hasReadDirOf(path), listed[glob]:
+		case ex.hasReadDirOf(path), listed[glob]:
 		case isUsed[glob] && len(files.Globs) == 1:
 			listed[glob] = true
-			waits = append(waits, func() error { return p.awaitListed(ctx, glob) })
+			waits = append(waits, func() error { return ex.awaitListed(ctx, glob) })
 		default:
 			waits = append(waits, func() error {
-				_, err := files.Wait(ctx, p.db, p.rev+1)
+				_, err := files.Wait(ctx, ex.db, ex.rev+1)
 				return err
 			})
 		}
@@ -63,12 +63,12 @@ func (p *page) waits(ctx context.Context) (waits []func() error) {
 }
 
 // usedLists returns the globs of the lists that are worth one watch. That also receives the changes
-// of files that p has not read, so p must have read many files, and most of the bytes.
-func (p *page) usedLists() map[string]bool {
+// of files that ex has not read, so ex must have read many files, and most of the bytes.
+func (ex *execution) usedLists() map[string]bool {
 	paths, surplus := map[string]int{}, map[string]int{}
-	for path, f := range p.reader.files {
+	for path, f := range ex.reader.files {
 		size := len(path) + len(f.value)
-		if p.noted[path] {
+		if ex.isDependency[path] {
 			paths[f.glob]++
 			surplus[f.glob] += size
 		} else {
@@ -83,22 +83,22 @@ func (p *page) usedLists() map[string]bool {
 }
 
 // hasReadDirOf reports whether the result depends on all files below a parent of path.
-func (p *page) hasReadDirOf(path string) bool {
+func (ex *execution) hasReadDirOf(path string) bool {
 	for i := range len(path) {
-		if path[i] == '/' && !strings.HasPrefix(path[i:], "/**") && p.noted[path[:i]+"/**"] {
+		if path[i] == '/' && !strings.HasPrefix(path[i:], "/**") && ex.isDependency[path[:i]+"/**"] {
 			return true
 		}
 	}
 	return false
 }
 
-// awaitListed waits until one of the paths changes that p has read from the list of glob.
-func (p *page) awaitListed(ctx context.Context, glob string) error {
-	for ev, err := range p.db.Watch(ctx, glob, client.From(p.rev+1), client.NoResync()) {
+// awaitListed waits until one of the paths changes that ex has read from the list of glob.
+func (ex *execution) awaitListed(ctx context.Context, glob string) error {
+	for ev, err := range ex.db.Watch(ctx, glob, client.From(ex.rev+1), client.NoResync()) {
 		if errors.Is(err, client.ErrDenied) {
 			break // the next execution finds out whether it may still read the single files
 		}
-		if err != nil || p.noted[ev.Path] {
+		if err != nil || ex.isDependency[ev.Path] {
 			return err
 		}
 	}

@@ -64,7 +64,7 @@ func TestSilentLoopsStop(t *testing.T) {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		p := &page{ctx: ctx, getenv: func(string) string {
+		p := &execution{ctx: ctx, getenv: func(string) string {
 			cancel()
 			return ""
 		}}
@@ -79,13 +79,13 @@ func TestSilentLoopsStop(t *testing.T) {
 }
 
 func TestTooManyReads(t *testing.T) {
-	p := &page{noted: map[string]bool{}}
+	p := &execution{isDependency: map[string]bool{}}
 	for i := range maxReads + 1 {
-		if err := p.note(only(fmt.Sprint("/", i%maxReads))); err != nil {
+		if err := p.addDependency(onlyGlob(fmt.Sprint("/", i%maxReads))); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := p.note(only("/more")); !errors.Is(err, errTooManyReads) || len(p.read) > 0 {
-		t.Errorf("error %v, with %d paths to watch", err, len(p.read))
+	if err := p.addDependency(onlyGlob("/more")); !errors.Is(err, errTooManyReads) || len(p.dependencies) > 0 {
+		t.Errorf("error %v, with %d paths to watch", err, len(p.dependencies))
 	}
 }

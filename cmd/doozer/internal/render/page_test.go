@@ -19,7 +19,7 @@ func evaluate(t *testing.T, text string) ([]byte, error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return (&page{ctx: t.Context()}).text(tmpl)
+	return (&execution{ctx: t.Context()}).text(tmpl)
 }
 
 // renderOnce returns the result of a template, and what render prints on stderr.

@@ -18,7 +18,7 @@ const (
 // parseTemplate parses a template, and returns warnings about likely mistakes. Each execution
 // replaces its functions with the methods of a page.
 func parseTemplate(name, text string) (t *template.Template, warnings []string, err error) {
-	t, err = template.New(name).Option("missingkey=error").Funcs(helpers()).Funcs((&page{}).funcs()).Parse(text)
+	t, err = template.New(name).Option("missingkey=error").Funcs(helpers()).Funcs((&execution{}).funcs()).Parse(text)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -72,7 +72,7 @@ func (r *reloadTest) run(script string, flags ...string) int {
 
 func (r *reloadTest) await(name string) {
 	r.Helper()
-	poll.Until(r.T, name+" exists", func() bool { return cli.IsFile(filepath.Join(r.dir, name)) })
+	poll.Until(r.T, name+" exists", func() bool { return cli.ExistsLocally(filepath.Join(r.dir, name)) })
 }
 
 // awaitText waits until a file contains want.
@@ -185,7 +185,7 @@ func TestReloadIsRecordedFirst(t *testing.T) {
 		c := &command{file: filepath.Join(t.TempDir(), "conf"), isDir: files != nil, argv: []string{"reload"}}
 		mark := pendingMark(filepath.Join(t.TempDir(), "missing", "mark"))
 		changed, err := c.write(t.Context(), nil, files, mark)
-		if changed || err == nil || !strings.Contains(err.Error(), string(mark)) || cli.IsFile(c.file) {
+		if changed || err == nil || !strings.Contains(err.Error(), string(mark)) || cli.ExistsLocally(c.file) {
 			t.Errorf("with the files %q: changed %v, %v", files, changed, err)
 		}
 	}

@@ -9,39 +9,39 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
-// reader reads single files at one rev. If a template reads many paths that differ in only one
+// fileReader reads single files at one rev. If a template reads many paths that differ in only one
 // name, such as /sites/a/host and /sites/b/host, it lists /sites/*/host instead. Each request for
 // a single file pays for a part of that list, so a few paths in a huge directory remain cheap.
-type reader struct {
+type fileReader struct {
 	ctx context.Context
 	db  *client.Client
 	rev int64
 
-	files map[string]readFile // by path
-	lists map[string]*list    // by glob
+	files map[string]cachedFile   // by path
+	lists map[string]*globListing // by glob
 }
 
-// readFile is a file that a reader has read.
-type readFile struct {
+// cachedFile is a file that a reader has read.
+type cachedFile struct {
 	value string
 	glob  string // of the list that has it, or ""
 }
 
-// list is the progress of a reader in the files that match a glob.
-type list struct {
+// globListing is the progress of a reader in the files that match a glob.
+type globListing struct {
 	gets   int // single reads of such files
 	credit int // in files
 	next   func() (client.File, error, bool)
 	stop   func()
 }
 
-func newReader(ctx context.Context, db *client.Client, rev int64) *reader {
-	return &reader{ctx: ctx, db: db, rev: rev, files: map[string]readFile{}, lists: map[string]*list{}}
+func newFileReader(ctx context.Context, db *client.Client, rev int64) *fileReader {
+	return &fileReader{ctx: ctx, db: db, rev: rev, files: map[string]cachedFile{}, lists: map[string]*globListing{}}
 }
 
 // get is like Client.Get. It asks the store for a path that no list has, because a list also
 // omits directories and the files that the caller may not read.
-func (r *reader) get(path string) (string, error) {
+func (r *fileReader) get(path string) (string, error) {
 	if f, ok := r.files[path]; ok {
 		return f.value, nil
 	}
@@ -49,7 +49,7 @@ func (r *reader) get(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	r.files[path] = readFile{value: string(f.Value)}
+	r.files[path] = cachedFile{value: string(f.Value)}
 	names := strings.Split(path, "/")
 	for i := 1; i < len(names); i++ {
 		name := names[i]
@@ -63,10 +63,10 @@ func (r *reader) get(path string) (string, error) {
 }
 
 // readAhead counts a single read of a file that matches glob, and continues the list of glob.
-func (r *reader) readAhead(glob string) error {
+func (r *fileReader) readAhead(glob string) error {
 	l := r.lists[glob]
 	if l == nil {
-		l = &list{}
+		l = &globListing{}
 		r.lists[glob] = l
 	}
 	l.gets++
@@ -85,14 +85,14 @@ func (r *reader) readAhead(glob string) error {
 		if !ok || err != nil { // the caller may have only the right to read single files
 			return nil
 		}
-		r.files[f.Path] = readFile{string(f.Value), glob}
+		r.files[f.Path] = cachedFile{string(f.Value), glob}
 		l.credit -= 1 + len(f.Value)/bytesPerFile
 	}
 	return nil
 }
 
 // close ends the lists. r.files remains valid.
-func (r *reader) close() {
+func (r *fileReader) close() {
 	for _, l := range r.lists {
 		if l.stop != nil {
 			l.stop()

@@ -28,12 +28,12 @@ func writeSites(t testing.TB, db *client.Client, n int) {
 }
 
 // execute executes a template at the current rev.
-func execute(t testing.TB, db *client.Client, text string) (*page, string) {
+func execute(t testing.TB, db *client.Client, text string) (*execution, string) {
 	tmpl, _, err := parseTemplate("t", text)
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := newPage(t.Context(), db, os.Getenv)
+	p := newExecution(t.Context(), db, os.Getenv)
 	result, err := p.execute(tmpl)
 	if err != nil {
 		t.Fatal(err)

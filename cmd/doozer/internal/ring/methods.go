@@ -8,8 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// method is a simple method to distribute keys over servers.
-type method struct {
+// placementMethod is a simple method to distribute keys over servers.
+type placementMethod struct {
 	Name string
 	// Pick returns the index of key's server, from 0 to n-1.
 	Pick func(key string, n int) int
@@ -18,8 +18,8 @@ type method struct {
 // textbookMethods returns some methods to compare with a ring. First letters
 // distribute keys unevenly, and hashes modulo n move nearly all keys when n
 // changes.
-func textbookMethods() []method {
-	return []method{{"first letter", firstLetter}, {"crc32", byCRC}, {"md5", byMD5}}
+func textbookMethods() []placementMethod {
+	return []placementMethod{{"first letter", firstLetter}, {"crc32", byCRC}, {"md5", byMD5}}
 }
 
 // firstLetter divides the alphabet into n ranges. Server s gets the letters from

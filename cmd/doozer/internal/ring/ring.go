@@ -17,7 +17,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
-const ringLong = `Ring shows and changes consistent hash rings, which map keys to members, such as
+const longHelp = `Ring shows and changes consistent hash rings, which map keys to members, such as
 cache servers. A ring is one file, /ring/NAME, and its rev is the version of the
 ring. Programs follow it with package client/ring. Members are hashed by name,
 so a new address moves no keys.
@@ -49,8 +49,8 @@ In a ring of slots, a member loses a slot only by 'take' or 'down'.
 Changes print the new rev. They use compare-and-set, so several people can
 change a ring at the same time. See docs/ring.md for the algorithms and states.`
 
-// ringFlags are the flags of ring. Each action accepts some of them.
-type ringFlags struct {
+// actionFlags are the flags of ring. Each action accepts some of them.
+type actionFlags struct {
 	algo, spread          string
 	parts, points, copies cli.CountFlag
 	ref, warm             bool
@@ -59,46 +59,46 @@ type ringFlags struct {
 	owners                cli.CountFlag
 }
 
-// ringAction is an action, which follows the name of the ring on the command line.
-type ringAction struct {
+// actionSpec is an action, which follows the name of the ring on the command line.
+type actionSpec struct {
 	name  string
 	args  []string // names of the arguments, in the format of cli.Args
 	flags []string
 	many  bool // the last argument may be repeated
 	// edit returns the change that the action makes. It is nil for new and for
 	// actions that change nothing.
-	edit func(f *ringFlags, args []string) func(*ring.File) error
-	run  func(c *command, ctx context.Context, r *ringCall) error
+	edit func(f *actionFlags, args []string) func(*ring.File) error
+	run  func(c *command, ctx context.Context, r *actionCall) error
 }
 
-// ringCall is an action with its arguments.
-type ringCall struct {
+// actionCall is an action with its arguments.
+type actionCall struct {
 	name   string // of the ring
-	action *ringAction
+	action *actionSpec
 	args   []string
-	flags  *ringFlags
+	flags  *actionFlags
 }
 
-func ringActions() []ringAction {
-	edit := (*command).ringEdit
-	return []ringAction{
+func allActions() []actionSpec {
+	edit := (*command).runEdit
+	return []actionSpec{
 		{
 			name: "new", args: []string{"[MEMBER]", "[ADDR]"}, many: true,
-			flags: []string{"algo", "parts", "points", "copies", "spread", "ref", "message"}, run: (*command).ringNew,
+			flags: []string{"algo", "parts", "points", "copies", "spread", "ref", "message"}, run: (*command).runNew,
 		},
-		{name: "add", args: []string{"MEMBER", "ADDR"}, flags: []string{"ref", "weight", "zone", "warm", "message"}, edit: ringAdd, run: edit},
-		{name: "rm", args: []string{"MEMBER"}, flags: []string{"message"}, edit: ringNode((*ring.File).Remove), run: edit},
-		{name: "addr", args: []string{"MEMBER", "ADDR"}, flags: []string{"ref", "message"}, edit: ringAddr, run: edit},
-		{name: "weight", args: []string{"MEMBER", "W"}, flags: []string{"warm", "message"}, edit: ringWeight, run: edit},
-		{name: "drain", args: []string{"MEMBER"}, flags: []string{"message"}, edit: ringNode((*ring.File).Drain), run: edit},
-		{name: "up", args: []string{"MEMBER"}, flags: []string{"message"}, edit: ringNode((*ring.File).Up), run: edit},
-		{name: "down", args: []string{"MEMBER"}, flags: []string{"message"}, edit: ringNode((*ring.File).Down), run: edit},
-		{name: "take", args: []string{"MEMBER", "[SLOTS]"}, flags: []string{"message"}, edit: ringTake, run: edit},
-		{name: "balance", flags: []string{"warm", "message"}, edit: ringBalance, run: edit},
-		{name: "who", args: []string{"KEY"}, many: true, flags: []string{"owners"}, run: (*command).ringWho},
-		{name: "plan", args: []string{"ACTION"}, many: true, flags: []string{"ref", "weight", "zone", "warm"}, run: (*command).ringPlan},
-		{name: "stats", flags: []string{"words"}, run: (*command).ringStats},
-		{name: "show", run: (*command).ringShow},
+		{name: "add", args: []string{"MEMBER", "ADDR"}, flags: []string{"ref", "weight", "zone", "warm", "message"}, edit: editAdd, run: edit},
+		{name: "rm", args: []string{"MEMBER"}, flags: []string{"message"}, edit: editMember((*ring.File).Remove), run: edit},
+		{name: "addr", args: []string{"MEMBER", "ADDR"}, flags: []string{"ref", "message"}, edit: editAddr, run: edit},
+		{name: "weight", args: []string{"MEMBER", "W"}, flags: []string{"warm", "message"}, edit: editWeight, run: edit},
+		{name: "drain", args: []string{"MEMBER"}, flags: []string{"message"}, edit: editMember((*ring.File).Drain), run: edit},
+		{name: "up", args: []string{"MEMBER"}, flags: []string{"message"}, edit: editMember((*ring.File).Up), run: edit},
+		{name: "down", args: []string{"MEMBER"}, flags: []string{"message"}, edit: editMember((*ring.File).Down), run: edit},
+		{name: "take", args: []string{"MEMBER", "[SLOTS]"}, flags: []string{"message"}, edit: editTake, run: edit},
+		{name: "balance", flags: []string{"warm", "message"}, edit: editBalance, run: edit},
+		{name: "who", args: []string{"KEY"}, many: true, flags: []string{"owners"}, run: (*command).runWho},
+		{name: "plan", args: []string{"ACTION"}, many: true, flags: []string{"ref", "weight", "zone", "warm"}, run: (*command).runPlan},
+		{name: "stats", flags: []string{"words"}, run: (*command).runStats},
+		{name: "show", run: (*command).runShow},
 	}
 }
 
@@ -108,11 +108,11 @@ type command struct{ *cli.Env }
 // Register adds the verb ring.
 func Register(env *cli.Env, root *cobra.Command) {
 	c := &command{env}
-	var flags ringFlags
+	var flags actionFlags
 	cmd := c.Add(root, cli.Verb{
 		Use:   "ring [NAME [ACTION [ARG]...]]",
 		Short: "Show or change consistent hash rings",
-		Long:  ringLong,
+		Long:  longHelp,
 		Examples: []string{
 			"doozer ring cache new",
 			"doozer ring cache add n1 10.0.0.1:11211",
@@ -132,14 +132,14 @@ func Register(env *cli.Env, root *cobra.Command) {
   3   no such ring
   64  usage`,
 		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
-			return c.ring(ctx, cmd, args, &flags)
+			return c.run(ctx, cmd, args, &flags)
 		},
 	})
 	flags.add(cmd)
 	cmd.ValidArgsFunction = c.completeRing
 }
 
-func (f *ringFlags) add(cmd *cobra.Command) {
+func (f *actionFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.algo, "algo", "hrw", "new: `algorithm` that assigns keys to members: hrw, slots or md5")
 	flags.Var(&f.parts, "parts", "new: number of parts into which the keys are divided")
@@ -155,11 +155,11 @@ func (f *ringFlags) add(cmd *cobra.Command) {
 	cli.AddMessage(cmd, &f.message)
 }
 
-// ring runs the action in args. It validates all arguments before it sends a
+// run runs the action in args. It validates all arguments before it sends a
 // request.
-func (c *command) ring(ctx context.Context, cmd *cobra.Command, args []string, flags *ringFlags) error {
+func (c *command) run(ctx context.Context, cmd *cobra.Command, args []string, flags *actionFlags) error {
 	if len(args) == 0 {
-		return c.WithClient(ctx, c.ringList)
+		return c.WithClient(ctx, c.runList)
 	}
 	path, err := ring.Path(args[0])
 	if err != nil {
@@ -170,7 +170,7 @@ func (c *command) ring(ctx context.Context, cmd *cobra.Command, args []string, f
 	if len(words) == 0 {
 		words = []string{"show"}
 	}
-	call := ringCall{name: args[0], args: words[1:], flags: flags}
+	call := actionCall{name: args[0], args: words[1:], flags: flags}
 	if call.action, err = findAction(words); err != nil {
 		return err
 	}
@@ -196,8 +196,8 @@ func (c *command) ring(ctx context.Context, cmd *cobra.Command, args []string, f
 
 // findAction returns the action named by the first word, and checks the number of
 // its arguments.
-func findAction(words []string) (*ringAction, error) {
-	for _, a := range ringActions() {
+func findAction(words []string) (*actionSpec, error) {
+	for _, a := range allActions() {
 		if a.name != words[0] {
 			continue
 		}
@@ -207,7 +207,7 @@ func findAction(words []string) (*ringAction, error) {
 		return &a, cli.Args(a.args...)(nil, words[1:])
 	}
 	var names []string
-	for _, a := range ringActions() {
+	for _, a := range allActions() {
 		names = append(names, a.name)
 	}
 	return nil, cli.Usagef("unknown action %q: use one of %s", words[0], strings.Join(names, ", "))
@@ -224,7 +224,7 @@ func (c *command) completeRing(cmd *cobra.Command, args []string, typed string) 
 		}
 		return found, directive
 	case 1:
-		for _, a := range ringActions() {
+		for _, a := range allActions() {
 			if strings.HasPrefix(a.name, typed) {
 				found = append(found, a.name)
 			}
@@ -233,8 +233,8 @@ func (c *command) completeRing(cmd *cobra.Command, args []string, typed string) 
 	return found, cobra.ShellCompDirectiveNoFileComp
 }
 
-// ringNew creates a ring.
-func (c *command) ringNew(ctx context.Context, r *ringCall) error {
+// runNew creates a ring.
+func (c *command) runNew(ctx context.Context, r *actionCall) error {
 	f := &ring.File{
 		Algo: ring.Algo(r.flags.algo), Parts: int(r.flags.parts), Points: int(r.flags.points),
 		Copies: int(r.flags.copies), Spread: r.flags.spread,
@@ -268,8 +268,8 @@ func checkChanged(before, after *ring.File) error {
 	return err
 }
 
-// ringEdit changes a ring.
-func (c *command) ringEdit(ctx context.Context, r *ringCall) error {
+// runEdit changes a ring.
+func (c *command) runEdit(ctx context.Context, r *actionCall) error {
 	if err := r.check(); err != nil {
 		return err
 	}

@@ -106,7 +106,7 @@ func TestRingWords(t *testing.T) {
 	clean := inv.Stdout.String()
 	crlf := strings.ReplaceAll(words.String(), "\n", "\r\n")
 	for name, text := range map[string]string{
-		"CR LF": crlf, "mark": "\ufeff" + crlf, "UTF-16": clitest.Saved(crlf, binary.LittleEndian, true),
+		"CR LF": crlf, "mark": "\ufeff" + crlf, "UTF-16": clitest.EncodeUTF16(crlf, binary.LittleEndian, true),
 		"CR": strings.ReplaceAll(crlf, "\n", ""), "spaces": strings.ReplaceAll(words.String(), "\n", " \n \n"),
 	} {
 		if inv := n.Do(text, "ring", "words", "stats", "--words", "-", "-o", "json"); inv.Stdout.String() != clean {

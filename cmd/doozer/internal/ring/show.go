@@ -15,20 +15,20 @@ import (
 
 // Actions that print something without changing it.
 
-// ringJSON is the output of show -o json.
-type ringJSON struct {
-	Name      string         `json:"name"`
-	Rev       int64          `json:"rev"`
-	Algo      string         `json:"algo"`
-	Parts     int            `json:"parts,omitempty"`
-	Points    int            `json:"points,omitempty"`
-	Copies    int            `json:"copies"`
-	Spread    string         `json:"spread,omitempty"`
-	Migrating bool           `json:"migrating"`
-	Nodes     []ringNodeJSON `json:"nodes"`
+// showJSON is the output of show -o json.
+type showJSON struct {
+	Name      string     `json:"name"`
+	Rev       int64      `json:"rev"`
+	Algo      string     `json:"algo"`
+	Parts     int        `json:"parts,omitempty"`
+	Points    int        `json:"points,omitempty"`
+	Copies    int        `json:"copies"`
+	Spread    string     `json:"spread,omitempty"`
+	Migrating bool       `json:"migrating"`
+	Nodes     []nodeJSON `json:"nodes"`
 }
 
-type ringNodeJSON struct {
+type nodeJSON struct {
 	Name   string  `json:"name"`
 	Addr   string  `json:"addr"`
 	Ref    string  `json:"ref,omitempty"`
@@ -68,22 +68,22 @@ func readRing(ctx context.Context, db *client.Client, name string) (stored *ring
 	return stored, r, err
 }
 
-// ringList prints all rings, and warns of the broken ones.
-func (c *command) ringList(ctx context.Context, db *client.Client) error {
-	rings, err := inspect.Read(ctx, db, func(m *inspect.Moment) ([]inspect.Ring, error) { return m.Rings(ctx) })
+// runList prints all rings, and warns of the broken ones.
+func (c *command) runList(ctx context.Context, db *client.Client) error {
+	rings, err := inspect.Read(ctx, db, func(m *inspect.PinnedStore) ([]inspect.Ring, error) { return m.Rings(ctx) })
 	if err != nil {
 		return err
 	}
 	t := c.NewList("", ">", "", "")
 	for _, r := range rings {
 		if r.Error != "" {
-			c.Warn(cli.Plain(r.Name) + " is broken: " + cli.Plain(r.Error))
+			c.Warn(cli.Escape(r.Name) + " is broken: " + cli.Escape(r.Error))
 		}
 		err := t.Add(struct {
 			Name  string `json:"name"`
 			Rev   int64  `json:"rev"`
 			Error string `json:"error,omitempty"`
-		}{r.Name, r.Rev, r.Error}, cli.Plain(r.Name), "rev "+strconv.FormatInt(r.Rev, 10), c.Stamp(r.Time), cli.Plain(r.Author))
+		}{r.Name, r.Rev, r.Error}, cli.Escape(r.Name), "rev "+strconv.FormatInt(r.Rev, 10), c.Stamp(r.Time), cli.Escape(r.Author))
 		if err != nil {
 			return err
 		}
@@ -91,14 +91,14 @@ func (c *command) ringList(ctx context.Context, db *client.Client) error {
 	return t.Flush()
 }
 
-// ringShow prints a ring.
-func (c *command) ringShow(ctx context.Context, call *ringCall) error {
+// runShow prints a ring.
+func (c *command) runShow(ctx context.Context, call *actionCall) error {
 	return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
 		stored, r, err := readRing(ctx, db, call.name)
 		if err != nil {
 			return err
 		}
-		j := newRingJSON(call.name, stored, r)
+		j := newShowJSON(call.name, stored, r)
 		if c.Format == cli.FormatJSON {
 			return cli.PrintJSON(c.Stdout, j)
 		}
@@ -106,10 +106,10 @@ func (c *command) ringShow(ctx context.Context, call *ringCall) error {
 	})
 }
 
-func newRingJSON(name string, f *ring.File, r *ring.Ring) ringJSON {
-	j := ringJSON{
+func newShowJSON(name string, f *ring.File, r *ring.Ring) showJSON {
+	j := showJSON{
 		Name: name, Rev: r.Epoch(), Algo: string(f.Algo), Parts: f.Parts, Points: f.Points, Copies: f.Copies, Spread: f.Spread,
-		Migrating: r.Migrating(), Nodes: []ringNodeJSON{},
+		Migrating: r.Migrating(), Nodes: []nodeJSON{},
 	}
 	coming := map[string]int{}
 	for _, next := range f.Next {
@@ -117,16 +117,16 @@ func newRingJSON(name string, f *ring.File, r *ring.Ring) ringJSON {
 	}
 	for _, s := range r.Shares() {
 		n := s.Node
-		j.Nodes = append(j.Nodes, ringNodeJSON{
+		j.Nodes = append(j.Nodes, nodeJSON{
 			Name: n.Name, Addr: n.Addr, Ref: f.Nodes[n.Name].Ref, State: string(n.State), Weight: float64(n.Weight) / float64(ring.One),
-			Zone: n.Zone, Share: sixth(s.Share), Ideal: sixth(s.Ideal), Parts: s.Parts, Next: coming[n.Name],
+			Zone: n.Zone, Share: roundShare(s.Share), Ideal: roundShare(s.Ideal), Parts: s.Parts, Next: coming[n.Name],
 		})
 	}
 	return j
 }
 
-func (c *command) printRing(j ringJSON) error {
-	fmt.Fprintf(c.Stdout, "name:       %s\nrev:        %d\nalgo:       %s\n", cli.Plain(j.Name), j.Rev, j.Algo)
+func (c *command) printRing(j showJSON) error {
+	fmt.Fprintf(c.Stdout, "name:       %s\nrev:        %d\nalgo:       %s\n", cli.Escape(j.Name), j.Rev, j.Algo)
 	if j.Parts > 0 {
 		fmt.Fprintf(c.Stdout, "parts:      %d\n", j.Parts)
 	}
@@ -146,23 +146,23 @@ func (c *command) printRing(j ringJSON) error {
 	for _, n := range j.Nodes {
 		addr := cli.Cell(n.Addr)
 		if n.Ref != "" {
-			addr += " (" + cli.Plain(n.Ref) + ")"
+			addr += " (" + cli.Escape(n.Ref) + ")"
 		}
 		weight := strconv.FormatFloat(n.Weight, 'f', -1, 64)
 		owns := percent(n.Share)
 		if n.Next > 0 {
 			owns += fmt.Sprintf(" +%d slots", n.Next)
 		}
-		if err := t.Add(cli.Plain(n.Name), n.State, weight, cli.Cell(n.Zone), owns, addr); err != nil {
+		if err := t.Add(cli.Escape(n.Name), n.State, weight, cli.Cell(n.Zone), owns, addr); err != nil {
 			return err
 		}
 	}
 	return t.Flush()
 }
 
-// sixth rounds numbers in JSON output to six decimals, beyond which machines may
+// roundShare rounds numbers in JSON output to six decimals, beyond which machines may
 // differ.
-func sixth(x float64) float64 { return math.Round(x*1e6) / 1e6 }
+func roundShare(x float64) float64 { return math.Round(x*1e6) / 1e6 }
 
 // percent formats a share as a percentage.
 func percent(share float64) string { return fmt.Sprintf("%.2f %%", share*100) }
@@ -183,9 +183,9 @@ type whoJSON struct {
 	Other  *ownerJSON  `json:"other,omitempty"`
 }
 
-// ringWho prints the owners of keys. For a key that is moving, it also prints the
+// runWho prints the owners of keys. For a key that is moving, it also prints the
 // second owner.
-func (c *command) ringWho(ctx context.Context, call *ringCall) error {
+func (c *command) runWho(ctx context.Context, call *actionCall) error {
 	return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
 		f, r, err := readRing(ctx, db, call.name)
 		if err != nil {
@@ -223,7 +223,7 @@ func (c *command) ringWho(ctx context.Context, call *ringCall) error {
 
 func (j whoJSON) print(t *cli.Table) error {
 	row := func(role string, o ownerJSON) error {
-		return t.Add(cli.Plain(j.Key), role, cli.Plain(o.Node), cli.Cell(o.Addr))
+		return t.Add(cli.Escape(j.Key), role, cli.Escape(o.Node), cli.Cell(o.Addr))
 	}
 	if len(j.Owners) == 0 {
 		return row("owner", ownerJSON{"-", ""})

@@ -33,8 +33,8 @@ type moveJSON struct {
 	Parts int     `json:"parts,omitempty"`
 }
 
-// ringPlan prints the difference between the ring before and after a change.
-func (c *command) ringPlan(ctx context.Context, call *ringCall) error {
+// runPlan prints the difference between the ring before and after a change.
+func (c *command) runPlan(ctx context.Context, call *actionCall) error {
 	action, err := findAction(call.args)
 	if err != nil {
 		return err
@@ -42,7 +42,7 @@ func (c *command) ringPlan(ctx context.Context, call *ringCall) error {
 	if action.edit == nil {
 		return cli.Usagef("plan needs an action that changes the members, not %s", action.name)
 	}
-	planned := &ringCall{name: call.name, action: action, args: call.args[1:], flags: call.flags}
+	planned := &actionCall{name: call.name, action: action, args: call.args[1:], flags: call.flags}
 	if err := planned.check(); err != nil {
 		return err
 	}
@@ -71,10 +71,10 @@ func (c *command) printPlan(before, after *ring.Ring) error {
 	if err != nil {
 		return err
 	}
-	j := planJSON{Rev: before.Epoch(), Moves: []moveJSON{}, Total: sixth(total), Ideal: sixth(idealMoves(before, after))}
+	j := planJSON{Rev: before.Epoch(), Moves: []moveJSON{}, Total: roundShare(total), Ideal: roundShare(idealMoves(before, after))}
 	t := cli.NewTable(c.Stdout, "from", "to", ">keys", ">parts")
 	for _, m := range moves {
-		j.Moves = append(j.Moves, moveJSON{m.From, m.To, sixth(m.Share), m.Parts})
+		j.Moves = append(j.Moves, moveJSON{m.From, m.To, roundShare(m.Share), m.Parts})
 		parts := "-"
 		if m.Parts > 0 {
 			parts = strconv.Itoa(m.Parts)
@@ -109,8 +109,8 @@ func idealMoves(before, after *ring.Ring) float64 {
 	return sum
 }
 
-// ringStats prints how the keys are distributed.
-func (c *command) ringStats(ctx context.Context, call *ringCall) error {
+// runStats prints how the keys are distributed.
+func (c *command) runStats(ctx context.Context, call *actionCall) error {
 	return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
 		f, rev, err := ring.Read(ctx, db, call.name)
 		if err != nil {
@@ -121,7 +121,7 @@ func (c *command) ringStats(ctx context.Context, call *ringCall) error {
 			return err
 		}
 		if call.flags.words != "" {
-			return c.ringWords(r, call.flags.words)
+			return c.compareMethods(r, call.flags.words)
 		}
 		return c.printShares(r)
 	})
@@ -147,17 +147,17 @@ func (c *command) printShares(r *ring.Ring) error {
 	t := cli.NewTable(c.Stdout, "node", "state", ">owns", ">ideal", ">off by", ">parts")
 	var ratios []float64
 	for _, s := range r.Shares() {
-		j.Nodes = append(j.Nodes, shareJSON{s.Node.Name, string(s.Node.State), sixth(s.Share), sixth(s.Ideal), s.Parts})
+		j.Nodes = append(j.Nodes, shareJSON{s.Node.Name, string(s.Node.State), roundShare(s.Share), roundShare(s.Ideal), s.Parts})
 		off := "-"
 		if s.Ideal > 0 {
 			ratios = append(ratios, s.Share/s.Ideal)
 			off = fmt.Sprintf("%+.2f %%", math.Round((s.Share/s.Ideal-1)*10000)/100+0)
 		}
-		if err := t.Add(cli.Plain(s.Node.Name), string(s.Node.State), percent(s.Share), percent(s.Ideal), off, strconv.Itoa(s.Parts)); err != nil {
+		if err := t.Add(cli.Escape(s.Node.Name), string(s.Node.State), percent(s.Share), percent(s.Ideal), off, strconv.Itoa(s.Parts)); err != nil {
 			return err
 		}
 	}
-	j.Deviation = sixth(deviation(ratios))
+	j.Deviation = roundShare(deviation(ratios))
 	if c.Format == cli.FormatJSON {
 		return cli.PrintJSON(c.Stdout, j)
 	}
@@ -187,9 +187,9 @@ type methodJSON struct {
 	Moves float64 `json:"moves"`
 }
 
-// ringWords compares methods that distribute a list of words over the nodes of the
+// compareMethods compares methods that distribute a list of words over the nodes of the
 // ring: by first letter, by hashes modulo the number of nodes, and with the ring.
-func (c *command) ringWords(r *ring.Ring, file string) error {
+func (c *command) compareMethods(r *ring.Ring, file string) error {
 	in := c.Stdin
 	if file != "-" {
 		f, err := os.Open(file)
@@ -213,10 +213,10 @@ func (c *command) ringWords(r *ring.Ring, file string) error {
 	for i := range j.Methods {
 		m := &j.Methods[i]
 		for s, n := range m.Counts {
-			m.Shares[s] = sixth(float64(n) / math.Max(float64(j.Words), 1))
+			m.Shares[s] = roundShare(float64(n) / math.Max(float64(j.Words), 1))
 		}
-		m.Deviation = sixth(deviation(m.Shares))
-		m.Moves = sixth(m.Moves / math.Max(float64(j.Words), 1))
+		m.Deviation = roundShare(deviation(m.Shares))
+		m.Moves = roundShare(m.Moves / math.Max(float64(j.Words), 1))
 	}
 	if c.Format == cli.FormatJSON {
 		return cli.PrintJSON(c.Stdout, j)
@@ -227,7 +227,7 @@ func (c *command) ringWords(r *ring.Ring, file string) error {
 // methodsOf returns the nodes that own keys, and the methods to compare. The last
 // method is the ring. To show what moves when a server is added, it also uses a
 // ring with one more node.
-func methodsOf(r *ring.Ring) (servers []string, methods []method, err error) {
+func methodsOf(r *ring.Ring) (servers []string, methods []placementMethod, err error) {
 	index := map[string]int{}
 	for _, s := range r.Shares() {
 		if s.Share > 0 {
@@ -258,11 +258,11 @@ func methodsOf(r *ring.Ring) (servers []string, methods []method, err error) {
 		}
 		return index[r.Owner(key).Name]
 	}
-	return servers, append(textbookMethods(), method{Name: "ring", Pick: pick}), nil
+	return servers, append(textbookMethods(), placementMethod{Name: "ring", Pick: pick}), nil
 }
 
 // tally reads words from in, one per line, and counts them in rows.
-func tally(in io.Reader, rows []methodJSON, methods []method, n int) (words int, err error) {
+func tally(in io.Reader, rows []methodJSON, methods []placementMethod, n int) (words int, err error) {
 	text, err := usertext.NewReader(in)
 	if err != nil {
 		return 0, fmt.Errorf("read the words: %w", err)
@@ -305,7 +305,7 @@ func (c *command) printWords(j wordsJSON) error {
 		return t.Add(line...)
 	}
 	for s, name := range j.Servers {
-		err := row(cli.Plain(name), func(m *methodJSON) (string, string) { return strconv.Itoa(m.Counts[s]), percent(m.Shares[s]) })
+		err := row(cli.Escape(name), func(m *methodJSON) (string, string) { return strconv.Itoa(m.Counts[s]), percent(m.Shares[s]) })
 		if err != nil {
 			return err
 		}

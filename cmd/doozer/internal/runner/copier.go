@@ -8,20 +8,20 @@ import (
 	"time"
 )
 
-// copier copies a command's output to the output of the guard, and keeps the last
+// outputCopier copies a command's output to the output of the guard, and keeps the last
 // bytes.
-type copier struct {
-	limit  int
-	theirs []*os.File // the command's ends of the pipes
-	wg     sync.WaitGroup
+type outputCopier struct {
+	limit       int
+	commandEnds []*os.File // the command's ends of the pipes
+	wg          sync.WaitGroup
 
-	mu  sync.Mutex // guards end
-	end []byte
+	mu        sync.Mutex // guards end
+	lastBytes []byte
 }
 
-// newCopier redirects the output of cmd, unless limit is 0.
-func newCopier(cmd *exec.Cmd, limit int) (*copier, error) {
-	c := &copier{limit: limit}
+// newOutputCopier redirects the output of cmd, unless limit is 0.
+func newOutputCopier(cmd *exec.Cmd, limit int) (*outputCopier, error) {
+	c := &outputCopier{limit: limit}
 	if limit == 0 {
 		return c, nil
 	}
@@ -32,12 +32,12 @@ func newCopier(cmd *exec.Cmd, limit int) (*copier, error) {
 		}
 		r, w, err := os.Pipe()
 		if err != nil {
-			c.started()
+			c.closeCommandEnds()
 			return c, err
 		}
 		to := *out
 		*out = w
-		c.theirs = append(c.theirs, w)
+		c.commandEnds = append(c.commandEnds, w)
 		c.wg.Go(func() {
 			defer r.Close() // if the guard's output is closed, the command gets SIGPIPE, as without a copier
 			_, _ = io.Copy(to, io.TeeReader(r, c))
@@ -53,24 +53,24 @@ func sameFile(a, b *os.File) bool {
 	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
 }
 
-// started closes the command's ends of the pipes, which the command has inherited.
-func (c *copier) started() {
-	for _, w := range c.theirs {
+// closeCommandEnds closes the command's ends of the pipes, which the command has inherited.
+func (c *outputCopier) closeCommandEnds() {
+	for _, w := range c.commandEnds {
 		w.Close()
 	}
 }
 
 // Write keeps the end of the text.
-func (c *copier) Write(text []byte) (int, error) {
+func (c *outputCopier) Write(text []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.end = append(c.end, text[max(0, len(text)-c.limit):]...)
-	c.end = append(c.end[:0], c.end[max(0, len(c.end)-c.limit):]...)
+	c.lastBytes = append(c.lastBytes, text[max(0, len(text)-c.limit):]...)
+	c.lastBytes = append(c.lastBytes[:0], c.lastBytes[max(0, len(c.lastBytes)-c.limit):]...)
 	return len(text), nil
 }
 
 // tail returns the end of the output after the command has exited.
-func (c *copier) tail() []byte {
+func (c *outputCopier) tail() []byte {
 	if c.limit == 0 {
 		return nil
 	}
@@ -81,9 +81,9 @@ func (c *copier) tail() []byte {
 	}()
 	select {
 	case <-copied:
-	case <-time.After(outputLimit):
+	case <-time.After(outputTimeout):
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return append([]byte(nil), c.end...)
+	return append([]byte(nil), c.lastBytes...)
 }

@@ -24,9 +24,9 @@ func exitOf(ws unix.WaitStatus) Exit {
 	return Exit{Status: ws.ExitStatus()}
 }
 
-// send sends sig to a process, or to a group if pid is negative. After SIGTERM it also
+// sendSignal sends sig to a process, or to a group if pid is negative. After SIGTERM it also
 // sends SIGCONT, because a stopped process can't react to SIGTERM.
-func send(pid int, sig syscall.Signal) {
+func sendSignal(pid int, sig syscall.Signal) {
 	syscall.Kill(pid, sig)
 	if sig == syscall.SIGTERM {
 		syscall.Kill(pid, syscall.SIGCONT)
@@ -65,9 +65,9 @@ func endDescendants(spared []int) {
 	}
 }
 
-// foreground reports whether stdin is a terminal that has this process in its
+// isForeground reports whether stdin is a terminal that has this process in its
 // foreground.
-func foreground(stdin any) bool {
+func isForeground(stdin any) bool {
 	f, ok := stdin.(*os.File)
 	if !ok {
 		return false

@@ -64,17 +64,17 @@ func (s *script) run() (outlived bool) {
 	return syscall.Kill(s.program(), syscall.SIGKILL) == nil
 }
 
-// awaitWitness waits until the script is ready, and its guard has a witness.
-func (s *script) awaitWitness() {
+// awaitProbe waits until the script is ready, and its guard has a witness.
+func (s *script) awaitProbe() {
 	s.await("ready")
-	until(func() bool { return slices.ContainsFunc(childrenOf(strconv.Itoa(s.guard.cmd.Process.Pid)), isWitness) })
+	until(func() bool { return slices.ContainsFunc(childrenOf(strconv.Itoa(s.guard.cmd.Process.Pid)), isProbe) })
 }
 
-// isWitness reports whether a process runs the script of the witness. Before that, a new child
+// isProbe reports whether a process runs the script of the witness. Before that, a new child
 // of the guard may still be outside the command's process group.
-func isWitness(pid int) bool {
+func isProbe(pid int) bool {
 	args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-	return strings.Contains(string(args), witnessScript)
+	return strings.Contains(string(args), probeScript)
 }
 
 func until(ok func() bool) {
@@ -113,7 +113,7 @@ func TestRemainingPrograms(t *testing.T) {
 	}
 	toGroup := func(sig syscall.Signal) func(*script, int) {
 		return func(s *script, pid int) {
-			s.awaitWitness()
+			s.awaitProbe()
 			syscall.Kill(-pid, sig)
 		}
 	}
@@ -221,14 +221,14 @@ func testLongShutdown(t *testing.T, sig syscall.Signal) {
 // A command that has got SIGTERM for its deadline is killed, even if the Hold then recovers.
 func testLateHeartbeat(t *testing.T) {
 	s := newScript(t, "trap '' TERM; echo $$ >pid; exec sleep 100")
-	hold := rolling(time.Minute)
+	hold := rollingHold(time.Minute)
 	s.Hold = &hold
 	s.TTL = 6 * time.Second
 	s.Grace = time.Second
 	s.Started = func(int) {
 		s.program()
 		s.guard.sendOrder(order{Lost: true})
-		hold = rolling(time.Hour)
+		hold = rollingHold(time.Hour)
 		s.guard.Extend()
 	}
 	if exit, err := s.guard.Run(s.Job); err != nil || exit.Signal != syscall.SIGKILL {
@@ -311,7 +311,7 @@ func TestStoppedIsNoSuccess(t *testing.T) {
 		"SIGHUP":               {func(s *script) { s.signals <- syscall.SIGHUP }, 0},
 	} {
 		s := newScript(t, "trap 'exit 0' HUP INT TERM; "+awaitSignal)
-		s.Hold = rolling(time.Hour)
+		s.Hold = rollingHold(time.Hour)
 		s.TTL = time.Hour
 		s.Started = func(int) {
 			s.await("ready")

@@ -84,18 +84,18 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-// rolling is a Hold that ends this long after its last extension.
-type rolling time.Duration
+// rollingHold is a Hold that ends this long after its last extension.
+type rollingHold time.Duration
 
-func (r rolling) Deadline() time.Duration { return session.BootTime() + time.Duration(r) }
-func (rolling) Context() context.Context  { return context.Background() }
+func (r rollingHold) Deadline() time.Duration { return session.BootTime() + time.Duration(r) }
+func (rollingHold) Context() context.Context  { return context.Background() }
 
 // A command whose Hold is lost gets SIGTERM without a wait for the deadline.
 func TestLost(t *testing.T) {
 	g, _, _ := start(t)
 	lost := make(chan struct{})
 	exit, err := g.Run(Job{
-		Command: shell(t, "exec sleep 60"), Hold: rolling(time.Hour), TTL: time.Hour,
+		Command: shell(t, "exec sleep 60"), Hold: rollingHold(time.Hour), TTL: time.Hour,
 		Lost: lost, Started: func(int) { close(lost) },
 	})
 	if err != nil || !exit.Lost || exit.Signal != syscall.SIGTERM {
@@ -129,7 +129,7 @@ func TestStop(t *testing.T) {
 	defer syscall.Kill(daemon, syscall.SIGKILL)
 	for name, job := range map[string]Job{
 		"stopped": {},
-		"late":    {Hold: rolling(2 * time.Second), TTL: time.Second},
+		"late":    {Hold: rollingHold(2 * time.Second), TTL: time.Second},
 	} {
 		job.Command = shell(t, "trap '' TERM; "+leave(name)+"wait; wait")
 		job.Grace = 10 * time.Millisecond
@@ -170,7 +170,7 @@ func TestGraceOutlastsDeadline(t *testing.T) {
 	t.Parallel()
 	g, _, _ := start(t)
 	ready := filepath.Join(t.TempDir(), "ready")
-	hold := rolling(3 * time.Second)
+	hold := rollingHold(3 * time.Second)
 	job := Job{Command: shell(t, "trap '' TERM; echo >"+ready+"; sleep 100"), Hold: &hold, TTL: time.Second}
 	job.Grace = 3 * time.Second
 	var stopped time.Duration
@@ -178,7 +178,7 @@ func TestGraceOutlastsDeadline(t *testing.T) {
 		awaitFile(ready)
 		stopped = session.BootTime()
 		g.sendOrder(order{Stop: true})
-		hold = rolling(time.Hour)
+		hold = rollingHold(time.Hour)
 		g.Extend()
 	}
 	exit, err := g.Run(job)
@@ -244,7 +244,7 @@ func TestSurvivorIsNamed(t *testing.T) {
 	}
 	exit, err := g.Run(Job{
 		Command: shell(t, `sh -c 'trap : USR1 TERM; echo $$ >`+ready+`; while :; do sleep 0.1; done'; true`),
-		Hold:    rolling(time.Hour), TTL: time.Hour, Lost: lost, Signals: signals,
+		Hold:    rollingHold(time.Hour), TTL: time.Hour, Lost: lost, Signals: signals,
 		Started: func(int) {
 			awaitFile(ready)
 			signals <- syscall.SIGUSR1
@@ -264,7 +264,7 @@ func TestGuardSuspended(t *testing.T) {
 	g, _, _ := start(t)
 	for range 10 { // the guard may notice the exit or the time first
 		exit, err := g.Run(Job{
-			Command: shell(t, "exec sleep 100"), Hold: rolling(100 * time.Millisecond), TTL: 100 * time.Millisecond,
+			Command: shell(t, "exec sleep 100"), Hold: rollingHold(100 * time.Millisecond), TTL: 100 * time.Millisecond,
 			Started: func(int) {
 				g.cmd.Process.Signal(syscall.SIGSTOP)
 				g.Extend() // doozer has set its alarm for the previous deadline
@@ -281,7 +281,7 @@ func TestGuardSuspended(t *testing.T) {
 func TestCloseWithInheritedPipe(t *testing.T) {
 	need.Linux(t, "/proc")
 	g, _, closeGuard := start(t)
-	w, err := os.OpenFile("/proc/self/fd/"+fdOf(t, g.from), os.O_WRONLY, 0)
+	w, err := os.OpenFile("/proc/self/fd/"+fdOf(t, g.reportPipe), os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

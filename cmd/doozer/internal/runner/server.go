@@ -29,72 +29,72 @@ func ServerSignals() []os.Signal {
 }
 
 // termServer sends SIGTERM to a server, and records its workers.
-func (w *watchdog) termServer() {
-	isOther := func(pid int) bool { return groupOf(pid) != w.group || pid == w.witness.pid }
-	w.workers = slices.DeleteFunc(descendants(w.pid, w.earlier), isOther)
-	if w.start.Grace < 0 {
-		w.termWorkersAt = min(w.termWorkersAt, session.BootTime()+workerWait)
+func (gp *guardProcess) termServer() {
+	isOther := func(pid int) bool { return groupOf(pid) != gp.group || pid == gp.probe.pid }
+	gp.workers = slices.DeleteFunc(descendants(gp.pid, gp.earlierPids), isOther)
+	if gp.start.Grace < 0 {
+		gp.termWorkersAt = min(gp.termWorkersAt, session.BootTime()+workerWait)
 	}
-	clear(w.gotTerm) // a second signal is passed on too
-	for _, pid := range slices.DeleteFunc(orphans(w.pid), isOther) {
-		w.termRecipients(pid)
+	clear(gp.gotTerm) // a second signal is passed on too
+	for _, pid := range slices.DeleteFunc(orphans(gp.pid), isOther) {
+		gp.termRecipients(pid)
 	}
-	w.gotTerm[w.pid] = true        // also if it has exited: see isDaemon
-	w.signalGroup(syscall.SIGCONT) // the server may wait for a worker that is suspended
+	gp.gotTerm[gp.pid] = true       // also if it has exited: see isDaemon
+	gp.signalGroup(syscall.SIGCONT) // the server may wait for a worker that is suspended
 }
 
 // termRecipients sends SIGTERM to the recipients of a process that have not got it. It finds all
 // of them first, because a trap may start a program at once.
-func (w *watchdog) termRecipients(pid int) {
-	w.acceptBy = session.BootTime() + acceptTime
+func (gp *guardProcess) termRecipients(pid int) {
+	gp.acceptBy = session.BootTime() + acceptTime
 	for _, pid := range recipients(pid) {
-		if !w.gotTerm[pid] {
-			w.gotTerm[pid] = true
-			send(pid, syscall.SIGTERM)
+		if !gp.gotTerm[pid] {
+			gp.gotTerm[pid] = true
+			sendSignal(pid, syscall.SIGTERM)
 		}
 	}
 }
 
 // advanceServer sends the SIGTERM that is due at now in the stop of a server.
-func (w *watchdog) advanceServer(now time.Duration) {
-	isLost := w.lostAt != 0
+func (gp *guardProcess) advanceServer(now time.Duration) {
+	isLost := gp.lostAt != 0
 	// A script may outlive SIGINT: bash goes on if its program has handled the signal.
-	if w.escalateAt != 0 && (now >= w.escalateAt || isLost || w.isInterruptOver()) {
-		w.escalateAt = 0
-		w.signal(syscall.SIGTERM)
+	if gp.escalateAt != 0 && (now >= gp.escalateAt || isLost || gp.isInterruptOver()) {
+		gp.escalateAt = 0
+		gp.signal(syscall.SIGTERM)
 	}
-	if len(w.workers) == 0 {
+	if len(gp.workers) == 0 {
 		return
 	}
-	isLate := isLost || now >= min(w.termWorkersAt, w.killAt-w.grace()/workerGraceDivisor)
-	adopted := orphans(w.pid)
-	for _, pid := range w.workers {
-		if w.gotTerm[pid] || groupOf(pid) != w.pid {
+	isLate := isLost || now >= min(gp.termWorkersAt, gp.killAt-gp.grace()/workerGraceDivisor)
+	adopted := orphans(gp.pid)
+	for _, pid := range gp.workers {
+		if gp.gotTerm[pid] || groupOf(pid) != gp.pid {
 			continue
 		}
-		isUnattended := slices.Contains(adopted, pid) || now >= w.acceptBy && parentBlocksTerm(pid)
+		isUnattended := slices.Contains(adopted, pid) || now >= gp.acceptBy && parentBlocksTerm(pid)
 		if isLate || isUnattended {
-			w.termRecipients(pid)
+			gp.termRecipients(pid)
 		}
 	}
 }
 
 // isInterruptOver reports whether SIGINT has ended all that it can end. It kills a launcher such as
 // flock at once, while the server behind it needs time, and would take SIGTERM for an order to hurry.
-func (w *watchdog) isInterruptOver() bool {
-	runs := func(pid int) bool { return groupOf(pid) == w.pid && !isZombie(pid) }
-	return w.exit != nil && (w.phase == released || !slices.ContainsFunc(w.interrupted, runs))
+func (gp *guardProcess) isInterruptOver() bool {
+	runs := func(pid int) bool { return groupOf(pid) == gp.pid && !isZombie(pid) }
+	return gp.exit != nil && (gp.phase == released || !slices.ContainsFunc(gp.interruptedPids, runs))
 }
 
 // interrupt stops a server with SIGINT. SIGTERM follows after half of the grace, or when
 // isInterruptOver.
-func (w *watchdog) interrupt() {
-	if w.phase < stopping {
-		w.enter(stopping)
-		w.escalateAt = session.BootTime() + w.start.Grace/2
+func (gp *guardProcess) interrupt() {
+	if gp.phase < stopping {
+		gp.enter(stopping)
+		gp.escalateAt = session.BootTime() + gp.start.Grace/2
 		// Ask first, because a server may ignore further signals once it has got one.
-		w.interrupted = slices.DeleteFunc(descendants(w.pid, w.earlier), outlivesInterrupt)
-		w.signal(syscall.SIGINT)
-		w.signalGroup(syscall.SIGCONT)
+		gp.interruptedPids = slices.DeleteFunc(descendants(gp.pid, gp.earlierPids), outlivesInterrupt)
+		gp.signal(syscall.SIGINT)
+		gp.signalGroup(syscall.SIGCONT)
 	}
 }

@@ -61,7 +61,7 @@ func newServer(t *testing.T, command string, prepare func(*script)) *script {
 	stop := make(chan struct{})
 	s.Stop = stop
 	s.Started = func(int) {
-		s.awaitWitness()
+		s.awaitProbe()
 		if prepare != nil {
 			prepare(s)
 		}
@@ -127,8 +127,8 @@ func TestWorkersWithoutGrace(t *testing.T) {
 	t.Parallel()
 	s := newServer(t, "waits sh -c 'echo $$ >pid; exec sleep 1000'", nil)
 	s.Grace = noGrace
-	w := &watchdog{reports: gob.NewEncoder(io.Discard)}
-	l := &launch{Command: s.Command, Forever: true}
+	w := &guardProcess{reports: gob.NewEncoder(io.Discard)}
+	l := &startOrder{Command: s.Command, Forever: true}
 	l.Env = append(os.Environ(), s.Env...)
 	w.begin(order{Start: l})
 	if w.pid == 0 {
@@ -160,7 +160,7 @@ func TestLossStopsWorkers(t *testing.T) {
 				s.guard.sendOrder(o)
 			}
 		})
-		s.Hold = rolling(time.Hour)
+		s.Hold = rollingHold(time.Hour)
 		s.TTL = time.Hour
 		endless := "trap 'echo >aborted; exit' TERM; until [ -s pid ]; do sleep 0.01; done; " + awaitSignal
 		if err := os.WriteFile(filepath.Join(s.dir, "job"), []byte(endless), 0o666); err != nil {

@@ -14,23 +14,23 @@ import (
 func TestWakeAt(t *testing.T) {
 	const now, ticks = time.Hour, 0
 	for name, c := range map[string]struct {
-		change func(*running)
+		change func(*commandState)
 		want   time.Duration
 	}{
-		"no command":           {func(r *running) { *r = running{} }, never},
-		"a deadline":           {func(*running) {}, now + 55*time.Second},
-		"no deadline":          {func(r *running) { r.start.Forever = true }, never},
-		"a terminal":           {func(r *running) { r.terminal.isOpen = true }, now + terminalCheck},
-		"a terminal, too late": {func(r *running) { r.terminal.isOpen, r.deadline = true, now }, now - 5*time.Second},
-		"no witness yet":       {func(r *running) { r.witness.pid = 0 }, ticks},
-		"no shell":             {func(r *running) { r.witness = witness{failed: true} }, now + 55*time.Second},
-		"a survived SIGINT":    {func(r *running) { r.phase, r.witness.pid = askedToStop, 0 }, now + 55*time.Second},
-		"workers to stop":      {func(r *running) { r.phase, r.workers = askedToStop, []int{3} }, ticks},
-		"a grace":              {func(r *running) { r.phase = stopping }, ticks},
-		"remaining programs":   {func(r *running) { r.exit = &Exit{} }, ticks},
+		"no command":           {func(r *commandState) { *r = commandState{} }, never},
+		"a deadline":           {func(*commandState) {}, now + 55*time.Second},
+		"no deadline":          {func(r *commandState) { r.start.Forever = true }, never},
+		"a terminal":           {func(r *commandState) { r.terminal.isOpen = true }, now + terminalCheck},
+		"a terminal, too late": {func(r *commandState) { r.terminal.isOpen, r.deadline = true, now }, now - 5*time.Second},
+		"no witness yet":       {func(r *commandState) { r.probe.pid = 0 }, ticks},
+		"no shell":             {func(r *commandState) { r.probe = signalProbe{cannotRun: true} }, now + 55*time.Second},
+		"a survived SIGINT":    {func(r *commandState) { r.phase, r.probe.pid = askedToStop, 0 }, now + 55*time.Second},
+		"workers to stop":      {func(r *commandState) { r.phase, r.workers = askedToStop, []int{3} }, ticks},
+		"a grace":              {func(r *commandState) { r.phase = stopping }, ticks},
+		"remaining programs":   {func(r *commandState) { r.exit = &Exit{} }, ticks},
 	} {
-		w := &watchdog{start: &launch{Term: 5 * time.Second}, pid: 1, witness: witness{pid: 2}, deadline: now + time.Minute}
-		c.change(&w.running)
+		w := &guardProcess{start: &startOrder{Term: 5 * time.Second}, pid: 1, probe: signalProbe{pid: 2}, deadline: now + time.Minute}
+		c.change(&w.commandState)
 		var got time.Duration
 		if w.isIdle() {
 			got = w.wakeAt(now)
@@ -46,7 +46,7 @@ func TestDoozerSuspended(t *testing.T) {
 	t.Parallel()
 	g, _, _ := start(t)
 	exit, err := g.Run(Job{
-		Command: shell(t, "exec sleep 1000"), Hold: rolling(5500 * time.Millisecond), TTL: time.Hour,
+		Command: shell(t, "exec sleep 1000"), Hold: rollingHold(5500 * time.Millisecond), TTL: time.Hour,
 		Started: func(pid int) {
 			poll.Until(t, "the command is stopped", func() bool { return syscall.Kill(pid, 0) != nil })
 		},

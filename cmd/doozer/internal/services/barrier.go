@@ -35,7 +35,7 @@ Barrier has no time limit unless you set --timeout.`,
 					return err
 				}
 				defer s.Close()
-				err = usage(barrier.Wait(ctx, s, args[0], int(count)))
+				err = asUsage(barrier.Wait(ctx, s, args[0], int(count)))
 				if errors.Is(err, context.DeadlineExceeded) {
 					return fmt.Errorf("fewer than %d callers arrived within %v", count, c.Timeout.Limit)
 				}

@@ -128,7 +128,7 @@ func (c *command) changeFlag(
 	c.Subject = name
 	path, err := flags.Path(name)
 	if err != nil {
-		return usage(err)
+		return asUsage(err)
 	}
 	for _, group := range groups {
 		if _, err := flags.Path(group); err != nil {
@@ -203,7 +203,7 @@ their default values.`,
 			c.Subject = args[0]
 			path, err := flags.Path(args[0])
 			if err != nil {
-				return usage(err)
+				return asUsage(err)
 			}
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
 				f, err := db.Get(ctx, path)
@@ -233,7 +233,7 @@ everything, it also warns of values that programs reject.`,
 
 // listFlags prints all flags, and warns of the values that programs reject.
 func (c *command) listFlags(ctx context.Context, db *client.Client) error {
-	list, err := inspect.Read(ctx, db, func(m *inspect.Moment) ([]inspect.Flag, error) { return m.ReadableFlags(ctx) })
+	list, err := inspect.Read(ctx, db, func(m *inspect.PinnedStore) ([]inspect.Flag, error) { return m.ReadableFlags(ctx) })
 	if err != nil {
 		return err
 	}
@@ -242,9 +242,9 @@ func (c *command) listFlags(ctx context.Context, db *client.Client) error {
 		j := flagOf(f.File)
 		j.Refusal = f.Refusal
 		if f.Refusal != "" {
-			c.Warn("programs reject the value of " + cli.Plain(f.Name) + ": " + cli.Plain(f.Refusal))
+			c.Warn("programs reject the value of " + cli.Escape(f.Name) + ": " + cli.Escape(f.Refusal))
 		}
-		if err := l.Add(j, cli.Plain(f.Name), cli.Cell(string(f.File.Value)), c.Stamp(f.Time), cli.Cell(f.Author)); err != nil {
+		if err := l.Add(j, cli.Escape(f.Name), cli.Cell(string(f.File.Value)), c.Stamp(f.Time), cli.Cell(f.Author)); err != nil {
 			return err
 		}
 	}

@@ -58,7 +58,7 @@ func (c *command) withQueue(ctx context.Context, name string, fn func(ctx contex
 		if err == nil {
 			err = fn(ctx, q)
 		}
-		return usage(err)
+		return asUsage(err)
 	})
 }
 
@@ -202,7 +202,7 @@ the reason of the last failure. With -o json it also prints their bodies.`,
 						if err != nil {
 							return err
 						}
-						if err := l.Add(jobOf(m, s), cli.Plain(m.ID), string(s), strconv.Itoa(m.Tries), c.Stamp(m.Since), cli.Cell(m.Reason)); err != nil {
+						if err := l.Add(jobOf(m, s), cli.Escape(m.ID), string(s), strconv.Itoa(m.Tries), c.Stamp(m.Since), cli.Cell(m.Reason)); err != nil {
 							return err
 						}
 					}
@@ -243,7 +243,7 @@ the number of jobs. A buried job then has all its tries again.`,
 					n, err = eachJob(ctx, q, args[1:], true)
 				} else if n, err = q.Kick(ctx, int(count)); err != nil && n > 0 {
 					err = cli.Exit(cli.StatusError, fmt.Errorf("%s; %d jobs were kicked; repeat the command with --count %d for the rest",
-						cli.Reason(err), n, int(count)-n))
+						cli.ErrorText(err), n, int(count)-n))
 				}
 				if err != nil {
 					return err
@@ -314,7 +314,7 @@ func eachJob(ctx context.Context, q *queue.Queue, given []string, kick bool) (in
 			return 0, noJob(err)
 		} else if err != nil {
 			return i, cli.Exit(cli.StatusError,
-				fmt.Errorf("%s: %s; %d jobs were %s; repeat the command for the rest, from that id on", id, cli.Reason(err), i, done))
+				fmt.Errorf("%s: %s; %d jobs were %s; repeat the command for the rest, from that id on", id, cli.ErrorText(err), i, done))
 		}
 	}
 	return len(ids), nil
@@ -356,9 +356,9 @@ type statsJSON struct {
 // printStats prints the counts of the queue c.Subject.
 func (c *command) printStats(ctx context.Context, db *client.Client) error {
 	if _, err := queue.Open(db, c.Subject); err != nil { // it checks the name
-		return usage(err)
+		return asUsage(err)
 	}
-	q, err := inspect.Read(ctx, db, func(m *inspect.Moment) (inspect.Queue, error) { return m.Queue(ctx, c.Subject) })
+	q, err := inspect.Read(ctx, db, func(m *inspect.PinnedStore) (inspect.Queue, error) { return m.Queue(ctx, c.Subject) })
 	if err != nil {
 		return err
 	}

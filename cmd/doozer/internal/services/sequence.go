@@ -30,7 +30,7 @@ of numbers.`,
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
 				seq, err := sequence.Open(db, args[0], int(count))
 				if err != nil {
-					return usage(err)
+					return asUsage(err)
 				}
 				for range count {
 					n, err := seq.Next(ctx)

@@ -131,7 +131,7 @@ func TestRealQueueWork(t *testing.T) {
 	awaitBuried(3)
 	// The worker has a third of the time to run to extend its reservation. If the
 	// machine is too slow for that, the worker loses the job and records no reason.
-	for jobs, ttr := 4, 3*time.Second; !strings.Contains(list, "time to run was over") && ttr < clitest.Late; jobs, ttr = jobs+1, 3*ttr {
+	for jobs, ttr := 4, 3*time.Second; !strings.Contains(list, "time to run was over") && ttr < clitest.TimeoutSlack; jobs, ttr = jobs+1, 3*ttr {
 		put("sleep 1000", "--ttr", ttr.String())
 		awaitBuried(jobs)
 	}
@@ -208,7 +208,7 @@ func awaitFlagTimeout(t *testing.T, c *testbed.Cluster) {
 	for timeout := 200 * time.Millisecond; ; timeout *= 2 {
 		inv := program.Do(c.URI(), "", "flag", "set", "on", "no", "--wait", "web", "--timeout", timeout.String())
 		want := regexp.MustCompile(`(?m)^doozer: set on: the flag was changed at rev \d+, but after ` + timeout.String() + ` .*pid \d+\n\z`)
-		if inv.Status != cli.StatusError || inv.Stdout.Len() > 0 || timeout > clitest.Late {
+		if inv.Status != cli.StatusError || inv.Stdout.Len() > 0 || timeout > clitest.TimeoutSlack {
 			t.Fatalf("--timeout %v: status %d, stdout %q, stderr %q, want %s", timeout, inv.Status, &inv.Stdout, &inv.Stderr, want)
 		}
 		if want.MatchString(inv.Stderr.String()) {

@@ -120,7 +120,7 @@ const (
 )
 
 func (s *site) measureDataDir(f figures, dir string) {
-	past, err := datadir.ReadFacts(dir)
+	past, err := datadir.ReadRunRecords(dir)
 	s.must(err)
 	met := int64(len(past.Peers))
 	var files, log int64

@@ -20,8 +20,8 @@ import (
 // restores is the number of moments that are restored at the end.
 const restores = 6
 
-// moment is a state of the company's files.
-type moment struct {
+// pastState is a state of the company's files.
+type pastState struct {
 	rev  int64
 	time time.Time // of that rev
 	sum  [sha256.Size]byte
@@ -52,7 +52,7 @@ func (w *world) takeMoment() {
 	}
 	sum, err := w.checksum(w.admin, f.Rev)
 	if w.ok("take a moment", err) {
-		w.moments = append(w.moments, moment{f.Rev, f.Time, sum})
+		w.moments = append(w.moments, pastState{f.Rev, f.Time, sum})
 	}
 }
 
@@ -69,7 +69,7 @@ func (w *world) checkArchive() {
 	if len(verified.Ranges) != 1 || len(verified.Warnings) > 0 {
 		w.t.Errorf("the archive has the ranges %v and the warnings %q", verified.Ranges, verified.Warnings)
 	}
-	kept := slices.DeleteFunc(w.moments, func(m moment) bool {
+	kept := slices.DeleteFunc(w.moments, func(m pastState) bool {
 		age := time.Since(m.time)
 		return age > w.keep || age < time.Minute
 	})
@@ -88,7 +88,7 @@ func (w *world) checkArchive() {
 }
 
 // checkRestore restores a moment, which o selects, and reads it at a new node.
-func (w *world) checkRestore(m moment, o restore.Options) {
+func (w *world) checkRestore(m pastState, o restore.Options) {
 	o.From = w.archiveDir()
 	o.DataDir = filepath.Join(w.dir, "restored")
 	o.Copy = true

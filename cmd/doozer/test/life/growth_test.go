@@ -74,7 +74,7 @@ func (w *world) settled(gauge string) []sample {
 func (w *world) splitAtEvents(samples []sample) [][]sample {
 	parts := make([][]sample, len(w.record.Events)+1)
 	for _, s := range samples {
-		next := slices.IndexFunc(w.record.Events, func(h happening) bool { return h.Ended >= s.At })
+		next := slices.IndexFunc(w.record.Events, func(h pastEvent) bool { return h.Ended >= s.At })
 		switch {
 		case next < 0:
 			parts[len(parts)-1] = append(parts[len(parts)-1], s)

@@ -76,7 +76,7 @@ func (w *world) happen(e *event) {
 	evaluate := w.site.monitor(w, interval)
 	w.sleep(time.Minute + time.Duration(w.rand.Int64N(int64(interval)))) // so that the rules know the time before
 
-	h := happening{Name: e.name, Mark: e.mark, Began: w.age()}
+	h := pastEvent{Name: e.name, Mark: e.mark, Began: w.age()}
 	defer w.harmed.Clear()
 	if e.atNode {
 		w.harmed.Store(n.Name(), true)

@@ -40,7 +40,7 @@ type record struct {
 	Seed    uint64
 	Length  time.Duration
 	Samples []sample
-	Events  []happening
+	Events  []pastEvent
 	// These count the work: checked changes, commands of people, and so on.
 	Changes, Commands, CronRuns, Jobs, Visitors int
 	// QuietPause is the slowest write outside the events.
@@ -48,7 +48,7 @@ type record struct {
 
 	mu      sync.Mutex
 	pause   time.Duration // the slowest write since the last sample
-	current *happening    // nil in a quiet phase
+	current *pastEvent    // nil in a quiet phase
 }
 
 // sample is the state at the end of an hour.
@@ -71,8 +71,8 @@ func (s sample) String() string {
 	return strings.Join(parts, "; ")
 }
 
-// happening is an event as it took place.
-type happening struct {
+// pastEvent is an event as it took place.
+type pastEvent struct {
 	Name, Mark   string
 	Role         string // of the node that it hit, or empty
 	Began, Ended time.Duration
@@ -80,14 +80,14 @@ type happening struct {
 	Warnings     int
 }
 
-func (h happening) cause() string {
+func (h pastEvent) cause() string {
 	if h.Role == "" {
 		return h.Name
 	}
 	return h.Name + " at " + h.Role
 }
 
-func (h happening) String() string {
+func (h pastEvent) String() string {
 	return fmt.Sprintf("%s, writes paused for %v, %d warnings", h.cause(), h.Pause.Round(time.Millisecond), h.Warnings)
 }
 
@@ -110,14 +110,14 @@ func (r *record) wrote(took time.Duration) {
 }
 
 // begin records that an event begins.
-func (r *record) begin(h happening) {
+func (r *record) begin(h pastEvent) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.current = &h
 }
 
 // end completes the record of the current event, and returns it.
-func (r *record) end(at time.Duration, warnings int) happening {
+func (r *record) end(at time.Duration, warnings int) pastEvent {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	h := *r.current
@@ -193,7 +193,7 @@ func countOpenFiles(pid int) int {
 
 // summary returns the figures of a finished run.
 func (r *record) summary() string {
-	longest := happening{Name: "no event", Pause: r.QuietPause}
+	longest := pastEvent{Name: "no event", Pause: r.QuietPause}
 	for _, h := range r.Events {
 		if h.Pause > longest.Pause {
 			longest = h

@@ -30,7 +30,7 @@ func TestVolume(t *testing.T) {
 	db, err := checkpoint.Open(filepath.Join(t.TempDir(), "state.db"), checkpoint.Options{})
 	must(t, err)
 	defer db.Close()
-	m, err := state.New(state.Config{DB: state.OnDisk{DB: db}})
+	m, err := state.New(state.Config{DB: state.DiskDB{DB: db}})
 	must(t, err)
 	v := &volume{t: t, m: m}
 	v.apply(store.Command{Kind: store.System, Ops: []store.Op{{Path: store.LevelFile, Value: []byte("4")}}})

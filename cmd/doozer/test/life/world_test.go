@@ -93,7 +93,7 @@ type world struct {
 	counter counter
 	people  people
 	roster  roster
-	moments []moment // written by hourly, and read after it has stopped
+	moments []pastState // written by hourly, and read after it has stopped
 
 	// These belong to the operator.
 	rand *rand.Rand
