@@ -44,8 +44,8 @@ type result struct {
 	seq   uint64
 	rev   int64 // of the change or, if code is not OK, from the error
 	code  Code
-	op    bool
-	index uint16
+	op    bool   // as Error.Op
+	index uint16 // as Error.Index
 }
 
 func (t *clients) init() {
@@ -103,7 +103,6 @@ func (t *clients) markChanged(c *client) {
 func (t *clients) has(c *client) bool { return t.byID[c.id] == c }
 
 // attach adds c to the end of the ring, and to the end of its owner's clients.
-// detach removes c from the ring, if it is there.
 func (t *clients) attach(c *client) {
 	c.prev, c.next = t.lru.prev, &t.lru
 	c.prev.next, c.next.prev = c, c
@@ -120,6 +119,7 @@ func (t *clients) attach(c *client) {
 	}
 }
 
+// detach removes c from the ring, if it is there.
 func (c *client) detach() {
 	if c.next != nil {
 		c.prev.next, c.next.prev = c.next, c.prev
@@ -142,11 +142,12 @@ func (t *clients) remove(c *client) {
 	t.markChanged(c)
 }
 
-// beginTimeline removes all clients and continues with the ids of the new epoch. After
-// a restore, the store does not know the ids that were assigned after the backup,
-// and must not assign them again. The clients of epoch 0 are kept, because the
-// first timeline begins while a new cluster is already serving them, and there are no
-// backups from before that.
+// beginTimeline removes all clients and continues with the ids of the new epoch. before is the
+// previous epoch. After a restore, the store does not know the ids that were assigned after the
+// backup, and must not assign them again.
+//
+// The clients of epoch 0 are kept, because the first timeline begins while a new cluster is already
+// serving them, and there are no backups from before that.
 func (s *Store) beginTimeline(before uint64) {
 	t := &s.clients
 	for c := t.lru.next; before > 0 && c != &t.lru; c = t.lru.next {

@@ -7,11 +7,16 @@ import (
 	"unsafe"
 )
 
-// The first byte of an encoded command is its version. It is 2 for a Configure with
-// volatile globs, 3 for a command that was checked by access rules, 4 for a Configure
-// with Size or Reserve, and 1, the original version, for most others. It is 5 for a write
-// that needs level 3 or begins it, so that an older node stops there. Version 6 is the same for
-// level 4.
+// The first byte of an encoded command is its version:
+//
+//	1  the original version, for all commands that need none of the following
+//	2  a Configure with volatile globs
+//	3  a command that was checked by access rules
+//	4  a Configure with Size or Reserve
+//	5  a write that needs level 3 or begins it
+//	6  a write that needs level 4 or begins it
+//
+// A node that is too old for a level doesn't know its version, and so stops at such a write.
 const (
 	commandVersion  = 1
 	volatileVersion = 2

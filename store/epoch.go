@@ -18,8 +18,8 @@ const (
 	// A restore raises revs by a multiple of restoreStep. Their last five digits
 	// stay the same.
 	restoreStep = 100_000
-	// If the clock is obviously wrong, a restore raises revs by at least restoreRise, to
-	// cover the writes after the backup. With a right clock it must not: the revs would
+	// If the clock is obviously wrong, a restore raises revs by at least restoreRise, to cover the
+	// writes after the backup. If the clock is right, this minimum must not apply: the revs would
 	// run ahead of the clock, and the next restore of an older backup would lower them.
 	restoreRise = 1_000_000_000
 	// minAge is the lowest age of a backup, in revs. It is less than a second.
@@ -53,13 +53,15 @@ func pointAt(now int64) restorePoint {
 	}
 }
 
-// raise moves m to a new timeline. It returns the number that was added to all revs.
-// The whole restored history is then newer than every rev of the old timeline, so
-// conditions and cached files from the old timeline can't match.
+// raise moves m to a new timeline: it increases the revs, the client ids and the epoch, but not the
+// level. It returns the number that was added to all revs. The whole restored history is then newer
+// than every rev of the old timeline, so conditions and cached files from the old timeline can't
+// match.
 //
-// The numbers of the backup may be close to the current restorePoint or beyond it,
-// because its cluster was restored a moment ago or with a wrong clock. They then rise
-// by a minimum and by the age of the backup, so a later restore still gets higher ones.
+// Usually the numbers rise to the restorePoint of the current time. But those of the backup may
+// already be close to that point or beyond it, if its cluster was restored a moment ago or with a
+// wrong clock. In that case they rise by a minimum, plus an amount that grows with the age of the
+// backup. So a later restore still gets higher numbers.
 func (r *Restore) raise(m *meta) (shift int64) {
 	now := r.Now
 	first := m.oldest

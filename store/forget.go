@@ -2,9 +2,9 @@ package store
 
 import "slices"
 
-// ForgetFile is written to make the store forget the past at and below the path in its value.
-// That needs level 4. It is an ordinary change, so it has an author, and the replay of an archive
-// repeats it.
+// ForgetFile erases history. Its value is a path, and each write of it drops the past changes at
+// and below that path. That needs level 4. The write is an ordinary change, so it has an author,
+// and the replay of an archive repeats it.
 const ForgetFile = ctlDir + "/forgotten"
 
 // forgets reports whether c writes ForgetFile.

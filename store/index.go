@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// Index maps globs to values and finds the values whose globs match a path. The
-// zero Index is empty. The owner must provide locking: calls to Match may run
-// concurrently, but not with any other method.
+// Index maps globs to values, such as watches, and finds the values whose globs match a path. It is
+// not a part of the store's state. The zero Index is empty. The owner must provide locking: calls
+// to Match may run concurrently, but not with any other method.
 //
 // An Index is a trie of the globs' segments, which are the parts between slashes.
 // Match tries a segment with wildcards only if the name starts with its literal
@@ -39,10 +39,11 @@ type edge[T comparable] struct {
 	next indexNode[T]
 }
 
-// IndexCost returns what a glob adds to the cost of Match for paths that it doesn't
-// match, in units of about 100 ns for a path of 100 bytes, and to the memory of the
-// Index, in units of about 10 KiB. It is 0 for a short glob that Match finds by
-// literal text, such as /a/b, /a/*, /a/*/b, /a/b*, /a/** and /a/**/b.
+// IndexCost returns the cost of having g in an Index. One unit stands for about 100 ns that Match
+// spends on a path of 100 bytes that g doesn't match, or for about 10 KiB of memory.
+//
+// The cost is 0 for a short glob that Match finds by literal text, such as /a/b, /a/*, /a/*/b,
+// /a/b*, /a/** and /a/**/b.
 func IndexCost(g *Glob) int {
 	cost := strings.Count(g.pattern, "/") / 16
 	for rest := g.pattern; rest != ""; {

@@ -3,7 +3,7 @@ package store
 // RevAt returns the last rev up to a time that the history knows of. Every file that is known at
 // this rev is then as it was at that time. The time is in nanoseconds since 1970.
 //
-// The log can't give this answer, because it omits the transactions that have lost a part. The
+// A caller can't find this rev with Events, which omits the transactions that have lost a part. The
 // error is TooLate if nothing is known at that time.
 func (s *Store) RevAt(time int64) (int64, *Error) {
 	floor := s.afterThinning(s.floor())
