@@ -12,7 +12,7 @@ import (
 	"github.com/doozer-store/doozer/drill/testbed"
 )
 
-// This file has the works of a single caller: a program, or a shell.
+// This file has the workloads of a single caller: a program, or a shell.
 
 // Positions of a caller, as the distance of its server's index from the leader's.
 const atLeader, atFollower = 0, 1
@@ -25,15 +25,15 @@ type pinnedSystem struct {
 
 func (p pinnedSystem) dial(int) (conn, error) { return p.dialOnly(p.server) }
 
-// aloneWork returns a work in which one caller repeats an operation at a position. The operation
-// is one of calls, or "lock".
-func aloneWork(op string, position int) *work {
+// aloneWorkload returns a workload in which one caller repeats an operation at a position. The
+// operation is a key of operations, or "lock".
+func aloneWorkload(op string, position int) *workload {
 	name := op + map[int]string{atLeader: "-at-leader", atFollower: "-at-follower"}[position]
-	return &work{name: name, group: "alone", needsFiles: true, do: func(s system, o *options) (figures, error) {
+	return &workload{name: name, group: "alone", needsFiles: true, do: func(s system, o *options) (figures, error) {
 		return withSameLeader(s, func(leader int) (figures, error) {
 			pinned := pinnedSystem{s.(raftSystem), (leader + position) % len(s.nodes())}
 			if op == "lock" {
-				return uncontended(pinned, o, 1, 1)
+				return uncontendedLocks(pinned, o, 1, 1)
 			}
 			return throughput(pinned, o, op, 1, 1)
 		})
@@ -43,7 +43,7 @@ func aloneWork(op string, position int) *work {
 // withSameLeader calls measure with the index of the leader. It fails if another server leads
 // afterwards.
 func withSameLeader(s system, measure func(leader int) (figures, error)) (figures, error) {
-	before, err := leading(s)
+	before, err := awaitLeader(s)
 	if err != nil {
 		return nil, err
 	}
@@ -51,16 +51,17 @@ func withSameLeader(s system, measure func(leader int) (figures, error)) (figure
 	if err != nil {
 		return nil, err
 	}
-	after, err := leading(s)
+	after, err := awaitLeader(s)
 	if err == nil && after != before {
 		err = errors.New("the leader changed during the measurement")
 	}
 	return f, err
 }
 
-// shellWork returns a work that runs doozer or etcdctl with these arguments, again and again.
-func shellWork(doozerArgs, etcdArgs []string) *work {
-	return &work{name: "shell-" + doozerArgs[0], group: "alone", needsFiles: true, do: func(s system, o *options) (figures, error) {
+// shellWorkload returns a workload that runs doozer or etcdctl with these arguments, again and
+// again.
+func shellWorkload(doozerArgs, etcdArgs []string) *workload {
+	return &workload{name: "shell-" + doozerArgs[0], group: "alone", needsFiles: true, do: func(s system, o *options) (figures, error) {
 		args := doozerArgs
 		if _, ok := s.(*etcd); ok {
 			args = etcdArgs

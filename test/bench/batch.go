@@ -32,7 +32,7 @@ type batch struct {
 	Bin     string // directory of the programs
 	Dir     string // directory for the data
 	Profile string // directory for profiles, or empty
-	Group   string // of its works
+	Group   string // of its workloads
 }
 
 // sizes are the flags of the table that change its figures.
@@ -41,19 +41,19 @@ type sizes struct {
 	Keys, Files, Programs         int
 }
 
-// options are the settings and the state that the works of a batch share. See sizes and batch.
+// options are the settings and the state that the workloads of a batch share. See sizes and batch.
 type options struct {
 	duration, warmup, settle, idle, rest time.Duration
 	value, files, programs               int
 	dir, bin                             string
-	profiles                             string // directory for the profiles of the current work
+	profiles                             string // directory for the profiles of the current workload
 
 	many      *fileSet // see manyFiles
 	steady    *fileSet // nil until it is loaded
-	loadFiles *fileSet // the files that throughput work reads and writes
+	loadFiles *fileSet // the files that the throughput workloads read and write
 }
 
-// step is a work of tableWorks with one kind of client. Running it sets Figures or Err.
+// step is a workload of tableWorkloads with one kind of client. Running it sets Figures or Err.
 type step struct {
 	Work, System string
 	Figures      figures
@@ -63,7 +63,7 @@ type step struct {
 // plan returns the batches that measure rows. Those of a group are adjacent.
 func plan(rows []row, revs []string, withEtcd bool) []*batch {
 	var all []*batch
-	add := func(w *work, system, rev string) {
+	add := func(w *workload, system, rev string) {
 		servers := serversOf(system)
 		i := slices.IndexFunc(all, func(b *batch) bool { return b.Group == w.group && b.Servers == servers && b.Rev == rev })
 		if i < 0 {
@@ -74,9 +74,9 @@ func plan(rows []row, revs []string, withEtcd bool) []*batch {
 			all[i].Steps = append(all[i].Steps, step{Work: w.name, System: system})
 		}
 	}
-	for _, w := range tableWorks {
+	for _, w := range tableWorkloads {
 		for _, r := range rows {
-			if r.work != w {
+			if r.workload != w {
 				continue
 			}
 			add(w, r.doozer, "")
@@ -184,7 +184,7 @@ func (b *batch) run(ready barriers) error {
 		if b.Profile != "" {
 			o.profiles = filepath.Join(b.Profile, t.Work+"."+atRev(t.System, b.Rev))
 		}
-		if t.work().needsFiles {
+		if t.workload().needsFiles {
 			if err := o.loadFiles.fillOnce(servers); err != nil {
 				return err
 			}
@@ -197,17 +197,17 @@ func (b *batch) run(ready barriers) error {
 			t.Figures = nil
 			t.Err = err.Error()
 		}
-		fmt.Fprintf(os.Stderr, "%-22s %-18s %4.1fs  %s\n", atRev(t.System, b.Rev), t.Work, time.Since(start).Seconds(), brief(t.Figures, err))
+		fmt.Fprintf(os.Stderr, "%-22s %-18s %4.1fs  %s\n", atRev(t.System, b.Rev), t.Work, time.Since(start).Seconds(), formatRound(t.Figures, err))
 	}
 	return nil
 }
 
-func (t *step) work() *work {
-	return tableWorks[slices.IndexFunc(tableWorks, func(w *work) bool { return w.name == t.Work })]
+func (t *step) workload() *workload {
+	return tableWorkloads[slices.IndexFunc(tableWorkloads, func(w *workload) bool { return w.name == t.Work })]
 }
 
 func (t *step) run(servers system, o *options) (figures, error) {
-	f, err := t.work().do(withClients(servers, t.System), o)
+	f, err := t.workload().do(withClients(servers, t.System), o)
 	if slices.ContainsFunc(servers.nodes(), func(p *process) bool { return !p.Running() }) {
 		err = errors.Join(err, errors.New("a server has exited"))
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// callLimit is the timeout of a call. A call that exceeds it fails the work.
+// callLimit is the timeout of a call. A call that exceeds it fails the workload.
 const callLimit = 30 * time.Second
 
 // caller makes one call after another. Only its own goroutine uses it, except
@@ -31,8 +31,8 @@ type caller struct {
 	_            [64]byte // keeps the next caller, which another goroutine owns, off this cache line
 }
 
-// callers are the callers of one measurement.
-type callers struct {
+// callerGroup has the callers of one measurement.
+type callerGroup struct {
 	runState
 	// latency is shared, because a thousand histograms would evict the measured
 	// code from the processors' caches.
@@ -54,16 +54,16 @@ type runState struct {
 
 // Phases of a measurement.
 const (
-	warming = iota
-	measuring
-	over
+	phaseWarmup = iota
+	phaseMeasure
+	phaseDone
 )
 
 func (g *runState) recordErr(err error) { g.firstErr.CompareAndSwap(nil, &err) }
 
-// newCallers returns n callers that share the connections.
-func newCallers(cs []conn, n int) *callers {
-	g := &callers{latency: newHistogram(), base: time.Now().Add(-time.Second), done: make(chan struct{}), aborted: make(chan struct{})}
+// newCallerGroup returns n callers that share the connections.
+func newCallerGroup(cs []conn, n int) *callerGroup {
+	g := &callerGroup{latency: newHistogram(), base: time.Now().Add(-time.Second), done: make(chan struct{}), aborted: make(chan struct{})}
 	for i := range n {
 		c := &caller{conn: cs[i%len(cs)], seed: *rand.NewPCG(uint64(i), 1)}
 		c.rand = *rand.New(&c.seed)
@@ -83,16 +83,16 @@ func (c *caller) reportStart(now int64) {
 }
 
 // now returns the time on the callers' clock. It is always positive.
-func (g *callers) now() int64 { return int64(time.Since(g.base)) }
+func (g *callerGroup) now() int64 { return int64(time.Since(g.base)) }
 
 // abort ends the measurement with an error.
-func (g *callers) abort(err error) {
+func (g *callerGroup) abort(err error) {
 	g.recordErr(err)
-	g.phase.Store(over)
+	g.phase.Store(phaseDone)
 	g.once.Do(func() { close(g.aborted) })
 }
 
-func (g *callers) err() error {
+func (g *callerGroup) err() error {
 	if err := g.firstErr.Load(); err != nil {
 		return *err
 	}
@@ -100,7 +100,7 @@ func (g *callers) err() error {
 }
 
 // start runs loop in one goroutine per caller.
-func (g *callers) start(loop func(*caller)) {
+func (g *callerGroup) start(loop func(*caller)) {
 	for _, c := range g.list {
 		g.active.Go(func() { loop(c) })
 	}
@@ -108,7 +108,7 @@ func (g *callers) start(loop func(*caller)) {
 }
 
 // wait waits for all callers. It returns the latencies and the first error.
-func (g *callers) wait() (*histogram, error) {
+func (g *callerGroup) wait() (*histogram, error) {
 	g.active.Wait()
 	close(g.done)
 	g.watching.Wait()
@@ -119,7 +119,7 @@ func (g *callers) wait() (*histogram, error) {
 }
 
 // watchdog cancels calls that exceed callLimit, until all callers have returned.
-func (g *callers) watchdog() {
+func (g *callerGroup) watchdog() {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -137,7 +137,7 @@ func (g *callers) watchdog() {
 }
 
 // sleep waits for d, or until a caller fails.
-func (g *callers) sleep(d time.Duration) {
+func (g *callerGroup) sleep(d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

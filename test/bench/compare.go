@@ -188,14 +188,14 @@ func inRound(batches []*batch, round int) []*batch {
 	return out
 }
 
-// turns divides batches into the sets that run at the same time. The batches of a set
-// differ only in their revision, or they all rest.
+// turns divides batches into the sets that run at the same time. The batches of a set differ only
+// in their revision, or they all measure memory.
 func (c *comparison) turns(batches []*batch) [][]*batch {
 	var turns [][]*batch
 	for _, b := range batches {
 		i := slices.IndexFunc(turns, func(turn []*batch) bool {
-			if rests(b.Group) {
-				return rests(turn[0].Group)
+			if isMemoryGroup(b.Group) {
+				return isMemoryGroup(turn[0].Group)
 			}
 			return c.together && turn[0].Group == b.Group && turn[0].Servers == b.Servers
 		})

@@ -14,53 +14,53 @@ const faultNodes = 3
 
 const mbit = 1_000_000
 
-// condition is a lasting fault, with the calls that are made during it.
-type condition struct {
+// faultCondition is a lasting fault, with the calls that are made during it.
+type faultCondition struct {
 	title  string
-	inject func(*rig) error
-	dial   func(*rig) (conn, error)
-	load   schedule
+	inject func(*faultCluster) error
+	dial   func(*faultCluster) (conn, error)
+	load   callSchedule
 }
 
 // smallCalls is the load of conditions that don't limit a rate.
-var smallCalls = schedule{every: 100 * time.Millisecond, calls: 1, size: tableValue, reads: true}
+var smallCalls = callSchedule{every: 100 * time.Millisecond, calls: 1, size: tableValue, reads: true}
 
-// conditions are the rows of the table of faults. README.md describes them.
-var conditions = []condition{
+// faultConditions are the rows of the table of faults. README.md describes them.
+var faultConditions = []faultCondition{
 	{
 		title:  "every sync takes 700 ms",
-		inject: func(r *rig) error { return r.slowSyncs(700*time.Millisecond, r.nodes()...) },
-		dial:   (*rig).dialLeader,
+		inject: func(fc *faultCluster) error { return fc.slowSyncs(700*time.Millisecond, fc.nodes()...) },
+		dial:   (*faultCluster).dialLeader,
 		load:   smallCalls,
 	},
 	{
 		title:  "20 Mbit/s and 60 ms between nodes",
-		inject: (*rig).thinPeerLinks,
-		dial:   (*rig).dialLeader,
-		load:   schedule{every: 4 * time.Second, calls: 4, size: 900_000},
+		inject: (*faultCluster).thinPeerLinks,
+		dial:   (*faultCluster).dialLeader,
+		load:   callSchedule{every: 4 * time.Second, calls: 4, size: 900_000},
 	},
 	{
 		title:  "a client with 8 Mbit/s",
-		inject: (*rig).thinClientLinks,
-		dial:   (*rig).dialLeader,
-		load:   schedule{every: 2 * time.Second, calls: 1, size: 1_000_000, reads: true},
+		inject: (*faultCluster).thinClientLinks,
+		dial:   (*faultCluster).dialLeader,
+		load:   callSchedule{every: 2 * time.Second, calls: 1, size: 1_000_000, reads: true},
 	},
 	{
 		title:  "a follower's disk hangs",
-		inject: func(r *rig) error { return r.slowSyncs(strace.Hang, r.nodes()[r.follower()]) },
-		dial:   (*rig).dialAll,
+		inject: func(fc *faultCluster) error { return fc.slowSyncs(strace.Hang, fc.nodes()[fc.follower()]) },
+		dial:   (*faultCluster).dialAll,
 		load:   smallCalls,
 	},
 	{
 		title:  "the leader's disk hangs",
-		inject: func(r *rig) error { return r.slowSyncs(strace.Hang, r.nodes()[r.lead]) },
-		dial:   (*rig).dialAll,
+		inject: func(fc *faultCluster) error { return fc.slowSyncs(strace.Hang, fc.nodes()[fc.lead]) },
+		dial:   (*faultCluster).dialAll,
 		load:   smallCalls,
 	},
 	{
 		title:  "no link from the leader to a follower",
-		inject: (*rig).cutLink,
-		dial:   func(r *rig) (conn, error) { return r.dialOnly(r.follower()) },
+		inject: (*faultCluster).cutLink,
+		dial:   func(fc *faultCluster) (conn, error) { return fc.dialOnly(fc.follower()) },
 		load:   smallCalls,
 	},
 }
@@ -76,115 +76,115 @@ type raftSystem interface {
 	term() (uint64, error)
 }
 
-// rig is a running system whose links and disks can fail. One goroutine uses it at a time.
-type rig struct {
+// faultCluster is a running system whose links and disks can fail. One goroutine uses it at a time.
+type faultCluster struct {
 	raftSystem
 	net  network
 	lead int      // index of the leader before the fault
 	undo []func() // end the faults of disks
 }
 
-// startRig starts the servers of s with their data in dir.
-func startRig(s raftSystem, bin, dir string) (*rig, error) {
+// startFaultCluster starts the servers of s with their data in dir.
+func startFaultCluster(s raftSystem, bin, dir string) (*faultCluster, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	r := &rig{raftSystem: s}
-	s.use(&r.net)
+	fc := &faultCluster{raftSystem: s}
+	s.use(&fc.net)
 	if err := s.start(bin, dir, faultNodes); err != nil {
-		r.close()
+		fc.close()
 		return nil, err
 	}
-	return r, nil
+	return fc, nil
 }
 
-func (r *rig) follower() int { return (r.lead + 1) % faultNodes }
+func (fc *faultCluster) follower() int { return (fc.lead + 1) % faultNodes }
 
-func (r *rig) dialLeader() (conn, error) { return r.dial(0) }
+func (fc *faultCluster) dialLeader() (conn, error) { return fc.dial(0) }
 
-func (r *rig) dialAll() (conn, error) { return r.dialMoving(0, -1) }
+func (fc *faultCluster) dialAll() (conn, error) { return fc.dialMoving(0, -1) }
 
-func (r *rig) slowSyncs(by time.Duration, servers ...*process) error {
+func (fc *faultCluster) slowSyncs(by time.Duration, servers ...*process) error {
 	for _, p := range servers {
 		undo, err := strace.Inject(p.Pid(), strace.SlowSyncs(by))
 		if err != nil {
 			return err
 		}
-		r.undo = append(r.undo, undo)
+		fc.undo = append(fc.undo, undo)
 	}
 	return nil
 }
 
-func (r *rig) thinPeerLinks() error {
-	for _, l := range r.net.peerLinks() {
+func (fc *faultCluster) thinPeerLinks() error {
+	for _, l := range fc.net.peerLinks() {
 		l.Limit(proxy.Both, 20*mbit)
 		l.Delay(proxy.Both, 30*time.Millisecond)
 	}
 	return nil
 }
 
-func (r *rig) thinClientLinks() error {
-	for _, l := range r.net.clients {
+func (fc *faultCluster) thinClientLinks() error {
+	for _, l := range fc.net.clients {
 		l.Limit(proxy.Both, 8*mbit)
 	}
 	return nil
 }
 
-func (r *rig) cutLink() error {
-	out := r.net.peers[r.lead][r.follower()]
-	in := r.net.peers[r.follower()][r.lead]
+func (fc *faultCluster) cutLink() error {
+	out := fc.net.peers[fc.lead][fc.follower()]
+	in := fc.net.peers[fc.follower()][fc.lead]
 	return errors.Join(out.Cut(proxy.Both), in.Cut(proxy.Both))
 }
 
-func (r *rig) heal() {
-	for _, undo := range r.undo {
+func (fc *faultCluster) heal() {
+	for _, undo := range fc.undo {
 		undo()
 	}
-	r.net.heal()
+	fc.net.heal()
 }
 
-func (r *rig) close() {
-	r.heal()
-	r.stop()
-	r.net.close()
+func (fc *faultCluster) close() {
+	fc.heal()
+	fc.stop()
+	fc.net.close()
 }
 
 // awaitTerm waits until all servers respond, and returns their highest term.
-func (r *rig) awaitTerm() (term uint64, err error) {
+func (fc *faultCluster) awaitTerm() (term uint64, err error) {
 	err = waitUntil(time.Minute, "all servers report their term", func() (bool, error) {
-		term, err = r.term()
+		term, err = fc.term()
 		return err == nil, err
 	})
 	return term, err
 }
 
 // measure makes the calls of a condition for the given time, during its fault.
-func (r *rig) measure(cond condition, length time.Duration) (tally, error) {
-	before, err := r.awaitTerm()
+func (fc *faultCluster) measure(cond faultCondition, length time.Duration) (callSummary, error) {
+	before, err := fc.awaitTerm()
 	if err != nil {
-		return tally{}, err
+		return callSummary{}, err
 	}
-	r.lead, err = leading(r)
+	fc.lead, err = awaitLeader(fc)
 	if err != nil {
-		return tally{}, err
+		return callSummary{}, err
 	}
-	c, err := cond.dial(r)
+	c, err := cond.dial(fc)
 	if err != nil {
-		return tally{}, err
+		return callSummary{}, err
 	}
 	defer c.close()
 	if err := cond.load.call(c, false); err != nil { // creates the file that reads need
-		return tally{}, err
+		return callSummary{}, err
 	}
-	if err := cond.inject(r); err != nil {
-		return tally{}, err
+	if err := cond.inject(fc); err != nil {
+		return callSummary{}, err
 	}
-	t := tallyOf(cond.load.run(c, length))
-	r.heal()
-	after, err := r.awaitTerm()
+	summary := summarize(cond.load.run(c, length))
+	fc.heal()
+	after, err := fc.awaitTerm()
 	if err != nil {
-		return tally{}, err
+		return callSummary{}, err
 	}
-	t.elections = int(after - before)
-	return t, nil
+	summary.elections = int(after - before)
+	return summary, nil
 }

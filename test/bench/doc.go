@@ -1,11 +1,11 @@
 // Command bench compares the speed of doozer with other stores. It runs the same
-// measurements, called works, on doozer and etcd.
+// measurements, called workloads, on doozer and etcd.
 //
 // Each system runs three servers on loopback, with default settings and its data on
-// the same disk. The works are divided into groups. For each group, every system starts
+// the same disk. The workloads are divided into groups. For each group, every system starts
 // fresh servers, one system after another. A round runs all groups, and rounds repeat. So
 // the systems alternate every few minutes, and a machine that becomes slower affects all
-// of them. Only the works of memory.go run at the same time. README.md has the commands.
+// of them. Only the workloads of memory.go run at the same time. README.md has the commands.
 //
 // The load shares the machine with the servers, so its own cost is part of the
 // measurement. caller describes what the load does for each call, and -profile
@@ -43,12 +43,12 @@
 //     clients and peers, and certificates on both sides.
 //   - etcd-compacting is etcd-spread with automatic compaction.
 //   - doozer-etcd is doozer through its etcd port, with the clients of etcd-spread.
-//   - caller and callers make the calls. throughput.go has callers that wait for
+//   - caller and callerGroup make the calls. throughput.go has callers that wait for
 //     each response, latency.go callers with a fixed rate, and alone.go a single
 //     program or shell.
-//   - work is one measurement. rows.go lists all works.
-//   - crowd is thousands of programs in child processes, each with its own client.
-//   - results holds the figures by work, system and round.
+//   - workload is one measurement. rows.go lists all workloads.
+//   - programPool is thousands of programs in child processes, each with its own client.
+//   - results holds the figures by workload, system and round.
 //
 // A measurement starts its callers, watchdog and watches, and waits for all of them
 // before it returns.

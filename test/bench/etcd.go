@@ -71,12 +71,12 @@ func (e *etcd) start(bin, dir string, n int) error {
 	}
 	var members []string
 	for i := range n {
-		front, err := e.net.front(i, ports{client: addrs[2*i], peer: addrs[2*i+1]})
+		advertised, err := e.net.addLinks(i, serverAddrs{client: addrs[2*i], peer: addrs[2*i+1]})
 		if err != nil {
 			return err
 		}
-		e.addrs = append(e.addrs, front.client)
-		e.peers = append(e.peers, front.peer)
+		e.addrs = append(e.addrs, advertised.client)
+		e.peers = append(e.peers, advertised.peer)
 		members = append(members, fmt.Sprintf("n%d=%s", i, e.url(e.peers[i])))
 	}
 	var flags []string
@@ -185,7 +185,7 @@ func (e *etcd) dialMoving(i, avoid int) (conn, error) {
 func (e *etcd) dial(i int) (conn, error) {
 	if !e.spread {
 		var err error
-		if i, err = leading(e); err != nil {
+		if i, err = awaitLeader(e); err != nil {
 			return nil, err
 		}
 	}
@@ -202,11 +202,11 @@ func (e *etcd) dialOnly(i int) (conn, error) {
 
 type etcdConn struct{ *clientv3.Client }
 
-// text converts a value to a string without copying. Values are never modified.
-func text(value []byte) string { return unsafe.String(unsafe.SliceData(value), len(value)) }
+// aliasString converts a value to a string without copying. Values are never modified.
+func aliasString(value []byte) string { return unsafe.String(unsafe.SliceData(value), len(value)) }
 
 func (c *etcdConn) set(ctx context.Context, key string, value []byte) error {
-	_, err := c.Put(ctx, key, text(value))
+	_, err := c.Put(ctx, key, aliasString(value))
 	return err
 }
 

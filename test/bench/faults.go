@@ -29,13 +29,13 @@ type faultRun struct {
 	length  time.Duration
 	dir     string
 
-	setup   string             // describes the versions and the machine
-	tallies map[string][]tally // by system, in the order of conditions
+	setup     string                   // describes the versions and the machine
+	summaries map[string][]callSummary // by system, in the order of faultConditions
 }
 
 // parseFaultRun parses the arguments after faultsArg.
 func parseFaultRun(args []string) (*faultRun, error) {
-	f := &faultRun{tallies: map[string][]tally{}}
+	f := &faultRun{summaries: map[string][]callSummary{}}
 	fs := flag.NewFlagSet("bench faults", flag.ContinueOnError)
 	names := fs.String("systems", faultSystems, "`list` of doozer, doozer@REV, doozer=PATH and etcd")
 	fs.IntVar(&f.rounds, "rounds", 3, "number of times that each condition is measured")
@@ -56,7 +56,7 @@ func parseFaultRun(args []string) (*faultRun, error) {
 		if name != "doozer" && name != "etcd" && !isVersion {
 			return nil, fmt.Errorf("-systems: %q is not one of doozer, doozer@REV, doozer=PATH, etcd", name)
 		}
-		f.tallies[name] = make([]tally, len(conditions))
+		f.summaries[name] = make([]callSummary, len(faultConditions))
 	}
 	return f, nil
 }
@@ -95,23 +95,23 @@ func (f *faultRun) run() error {
 // wait, so all conditions run at the same time.
 func (f *faultRun) measure(name, bin, dir string) error {
 	defer os.RemoveAll(dir)
-	var rigs []*rig
-	for i := range conditions {
-		r, err := startRig(newSystem(name).(raftSystem), bin, filepath.Join(dir, strconv.Itoa(i)))
+	var clusters []*faultCluster
+	for i := range faultConditions {
+		fc, err := startFaultCluster(newSystem(name).(raftSystem), bin, filepath.Join(dir, strconv.Itoa(i)))
 		if err != nil {
 			return err
 		}
-		defer r.close()
-		rigs = append(rigs, r)
+		defer fc.close()
+		clusters = append(clusters, fc)
 	}
 	var group errgroup.Group
-	for i, cond := range conditions {
+	for i, cond := range faultConditions {
 		group.Go(func() error {
-			t, err := rigs[i].measure(cond, f.length)
+			summary, err := clusters[i].measure(cond, f.length)
 			if err != nil {
 				return fmt.Errorf("%s: %w", cond.title, err)
 			}
-			f.tallies[name][i].add(t)
+			f.summaries[name][i].add(summary)
 			return nil
 		})
 	}
@@ -121,14 +121,14 @@ func (f *faultRun) measure(name, bin, dir string) error {
 // report returns the table, and how it was measured.
 func (f *faultRun) report() string {
 	rows := [][]string{{"", "", "successful calls", "outage, s", "elections"}}
-	for i, cond := range conditions {
+	for i, cond := range faultConditions {
 		title := cond.title
 		for _, name := range f.systems {
-			t := f.tallies[name][i]
+			summary := f.summaries[name][i]
 			// The share is rounded down, so that 100 % means all.
-			share := fmt.Sprintf("%d %% of %d", 100*t.ok/t.calls, t.calls)
-			outage := fmt.Sprintf("%.1f", t.outage.Seconds())
-			rows = append(rows, []string{title, name, share, outage, strconv.Itoa(t.elections)})
+			share := fmt.Sprintf("%d %% of %d", 100*summary.ok/summary.calls, summary.calls)
+			outage := fmt.Sprintf("%.1f", summary.outage.Seconds())
+			rows = append(rows, []string{title, name, share, outage, strconv.Itoa(summary.elections)})
 			title = ""
 		}
 	}

@@ -8,22 +8,22 @@ import (
 	"time"
 )
 
-func TestTally(t *testing.T) {
+func TestSummarize(t *testing.T) {
 	tests := []struct {
 		name     string
-		outcomes []outcome
+		outcomes []callOutcome
 		ok       int
 		outage   time.Duration
 	}{
-		{"a pause is no outage", []outcome{{ok: true, end: 2}, {ok: true, start: 50, end: 53}}, 2, 3},
-		{"a later call ends it", []outcome{{end: 100}, {ok: true, start: 5, end: 7}}, 1, 7},
-		{"quick refusals", []outcome{{end: 1}, {start: 10, end: 11}, {start: 20, end: 21}}, 0, 20},
-		{"only reads work", []outcome{{end: 9}, {read: true, ok: true, end: 1}, {start: 8, end: 9}}, 1, 8},
+		{"a pause is no outage", []callOutcome{{ok: true, end: 2}, {ok: true, start: 50, end: 53}}, 2, 3},
+		{"a later call ends it", []callOutcome{{end: 100}, {ok: true, start: 5, end: 7}}, 1, 7},
+		{"quick refusals", []callOutcome{{end: 1}, {start: 10, end: 11}, {start: 20, end: 21}}, 0, 20},
+		{"only reads work", []callOutcome{{end: 9}, {read: true, ok: true, end: 1}, {start: 8, end: 9}}, 1, 8},
 	}
 	for _, tt := range tests {
-		want := tally{calls: len(tt.outcomes), ok: tt.ok, outage: tt.outage}
-		if got := tallyOf(tt.outcomes); got != want {
-			t.Errorf("%s: tallyOf = %+v, want %+v", tt.name, got, want)
+		want := callSummary{calls: len(tt.outcomes), ok: tt.ok, outage: tt.outage}
+		if got := summarize(tt.outcomes); got != want {
+			t.Errorf("%s: summarize = %+v, want %+v", tt.name, got, want)
 		}
 	}
 }
@@ -59,9 +59,9 @@ func TestReportOfFaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range conditions {
-		f.tallies["doozer"][i].add(tally{calls: 500, ok: 499, outage: 2 * time.Second, elections: 1})
-		f.tallies["doozer"][i].add(tally{calls: 500, ok: 500, outage: time.Second, elections: 2})
+	for i := range faultConditions {
+		f.summaries["doozer"][i].add(callSummary{calls: 500, ok: 499, outage: 2 * time.Second, elections: 1})
+		f.summaries["doozer"][i].add(callSummary{calls: 500, ok: 500, outage: time.Second, elections: 2})
 	}
 	const want = "| doozer | 99 % of 1000 | 2.0 | 3 |"
 	if report := unpadded(f.report()); !strings.Contains(report, want) {

@@ -10,7 +10,7 @@ import (
 // Writers that load files, and their connections.
 const fillCallers, fillConns = 1000, 100
 
-// manyFiles returns the files of the works for memory and backups.
+// manyFiles returns the files of the workloads for memory and backups.
 func (o *options) manyFiles() *fileSet {
 	if o.many == nil {
 		o.many = newFileSet("/many", o.files, o.value)
@@ -40,12 +40,12 @@ func (p *fileSet) fill(s system) (figures, error) {
 	}
 	defer closeAll(cs)
 	var next, last, gap atomic.Int64
-	all := newCallers(cs, min(fillCallers, n))
+	all := newCallerGroup(cs, min(fillCallers, n))
 	start := time.Now()
 	last.Store(all.now())
 	all.start(func(c *caller) {
 		began := all.now()
-		for k := int(next.Add(1) - 1); k < n && all.phase.Load() != over; k = int(next.Add(1) - 1) {
+		for k := int(next.Add(1) - 1); k < n && all.phase.Load() != phaseDone; k = int(next.Add(1) - 1) {
 			c.callStart.Store(began)
 			if err := c.conn.set(c.ctx, p.paths[k], nextValue(p.size)); err != nil {
 				all.abort(err)

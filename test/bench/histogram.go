@@ -37,7 +37,7 @@ func (h *histogram) quantile(q float64) time.Duration {
 	return time.Duration(h.counts.ValueAtQuantile(100 * q))
 }
 
-// latencies returns the figures that all works with many calls have in common.
+// latencies returns the figures that all workloads with many calls have in common.
 func latencies(h *histogram) figures {
 	return figures{
 		"p50 ms": ms(h.quantile(0.5)), "p90 ms": ms(h.quantile(0.9)), "p99 ms": ms(h.quantile(0.99)),

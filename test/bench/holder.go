@@ -16,7 +16,7 @@ import (
 // idleHolder measures 'doozer lock' or 'etcdctl lock' with default settings, while its command
 // sleeps. The figures are sums over all threads of that process and its descendants.
 func idleHolder(s system, o *options) (figures, error) {
-	leader, err := leading(s)
+	leader, err := awaitLeader(s)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func contextSwitches(pids []int) (total int, err error) {
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
 		for _, status := range threads {
 			for _, name := range []string{"voluntary_ctxt_switches", "nonvoluntary_ctxt_switches"} {
-				n, err := strconv.Atoi(field(status, name))
+				n, err := strconv.Atoi(procField(status, name))
 				if err != nil {
 					return 0, fmt.Errorf("%s in %s: %w", name, status, err)
 				}

@@ -37,9 +37,9 @@ func (c *httpConn) do(ctx context.Context, method, path string, body []byte) ([]
 	return body, err
 }
 
-func (c *httpConn) list(context.Context, string) (int, error) { return 0, errNotDone }
+func (c *httpConn) list(context.Context, string) (int, error) { return 0, errUnsupported }
 
-func (c *httpConn) watch(context.Context, string, func(), func([]byte)) error { return errNotDone }
+func (c *httpConn) watch(context.Context, string, func(), func([]byte)) error { return errUnsupported }
 
 func (c *httpConn) close() { c.client.CloseIdleConnections() }
 

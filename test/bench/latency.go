@@ -13,10 +13,11 @@ import (
 	"github.com/doozer-store/doozer/client"
 )
 
-// This file has the works that measure how long single calls take.
+// This file has the workloads that measure how long single calls take.
 
 const (
-	// steadyFiles is the number of files of the steady works, and steadyRate their calls a second.
+	// steadyFiles is the number of files of the steady workloads, and steadyRate their calls a
+	// second.
 	steadyFiles = 1_000_000
 	steadyRate  = 1000
 	// steadySpans is their length without a backup, in multiples of -for.
@@ -25,15 +26,15 @@ const (
 	millionSpans = 30
 	// loadTxn is the number of files that one transaction loads. It is etcd's limit.
 	loadTxn = 128
-	// remoteGroup is the group of works whose servers are remoteDelay apart in each direction.
+	// remoteGroup is the group of workloads whose servers are remoteDelay apart in each direction.
 	remoteGroup = "remote"
 	remoteDelay = 30 * time.Millisecond
 	// remoteGets is the number of gets at each of these servers.
 	remoteGets = 21
 )
 
-// loader is a conn that can write many files at once.
-type loader interface {
+// txnWriter is a conn that can write many files in one transaction.
+type txnWriter interface {
 	setAll(ctx context.Context, keys []string, size int) error
 }
 
@@ -49,13 +50,13 @@ func (c *doozerConn) setAll(ctx context.Context, keys []string, size int) error 
 func (c *etcdConn) setAll(ctx context.Context, keys []string, size int) error {
 	var ops []clientv3.Op
 	for _, key := range keys {
-		ops = append(ops, clientv3.OpPut(key, text(nextValue(size))))
+		ops = append(ops, clientv3.OpPut(key, aliasString(nextValue(size))))
 	}
 	_, err := c.Txn(ctx).Then(ops...).Commit()
 	return err
 }
 
-// loadSteadyFiles returns the files of the steady works. The first call writes them through c.
+// loadSteadyFiles returns the files of the steady workloads. The first call writes them through c.
 func (o *options) loadSteadyFiles(c conn) (*fileSet, error) {
 	if o.steady != nil {
 		return o.steady, nil
@@ -64,7 +65,7 @@ func (o *options) loadSteadyFiles(c conn) (*fileSet, error) {
 	g, ctx := errgroup.WithContext(context.Background())
 	g.SetLimit(8)
 	for keys := range slices.Chunk(p.paths, loadTxn) {
-		g.Go(func() error { return c.(loader).setAll(ctx, keys, p.size) })
+		g.Go(func() error { return c.(txnWriter).setAll(ctx, keys, p.size) })
 	}
 	if err := g.Wait(); err != nil {
 		return nil, err
@@ -150,12 +151,12 @@ func steadyAlone(s system, o *options) (figures, error) {
 }
 
 func steadyWithBackup(s system, o *options) (figures, error) {
-	return steadyCalls(s, o, func() error { return s.(saver).save(o.bin, filepath.Join(o.dir, "backup")) })
+	return steadyCalls(s, o, func() error { return s.(backupSystem).save(o.bin, filepath.Join(o.dir, "backup")) })
 }
 
 // remoteReads measures the median time of a get at the leader, and at a follower.
 func remoteReads(s system, _ *options) (figures, error) {
-	leader, err := leading(s)
+	leader, err := awaitLeader(s)
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ const gcPercent = 400
 // machine describes the machine, with the disk that holds dir.
 func machine(dir string) string {
 	return fmt.Sprintf("%s, %d cores, %s of memory, %s/%s, data on %s, %s",
-		field("/proc/cpuinfo", "model name"), runtime.NumCPU(), memory(), runtime.GOOS, runtime.GOARCH, fileSystem(dir), diskSpeed(dir))
+		procField("/proc/cpuinfo", "model name"), runtime.NumCPU(), memory(), runtime.GOOS, runtime.GOARCH, fileSystem(dir), diskSpeed(dir))
 }
 
 // loadSettings describes the settings of the load.
@@ -31,14 +31,14 @@ func loadSettings() string {
 func setGC() { debug.SetGCPercent(gcPercent) }
 
 func memory() string {
-	kb := strings.Fields(field("/proc/meminfo", "MemTotal") + " 0 kB")
+	kb := strings.Fields(procField("/proc/meminfo", "MemTotal") + " 0 kB")
 	var n float64
 	_, _ = fmt.Sscan(kb[0], &n)
 	return fmt.Sprintf("%.0f GB", n/1e6)
 }
 
-// field returns the value of the first line "key: value" of a file in /proc.
-func field(path, key string) string {
+// procField returns the value of the first line "key: value" of a file in /proc.
+func procField(path, key string) string {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return "unknown"

@@ -12,15 +12,17 @@ import (
 	"github.com/doozer-store/doozer/client"
 )
 
-// Works that measure the memory for a store. They wait most of the time, so all their batches run
-// at the same time, and only take turns at writing.
+// Workloads that measure the memory for a store. They wait most of the time, so all their batches
+// run at the same time, and only take turns at writing.
 
 // The small store has -keys files of smallValue bytes. Each is rewritten so many times, which by
 // default is more than doozer's history keeps.
 const smallValue, rewrites = 1 << 10, 15
 
-// rests reports whether the work of a group is one of these.
-func rests(group string) bool { return group == stored.group || group == rewritten.group }
+// isMemoryGroup reports whether a group has one of the workloads of this file.
+func isMemoryGroup(group string) bool {
+	return group == filesMemory.group || group == fullHistoryMemory.group
+}
 
 // storeMemory measures the memory for many files.
 func storeMemory(s system, o *options) (figures, error) { return memoryAfter(s, o, o.manyFiles(), 1) }

@@ -29,32 +29,33 @@ type network struct {
 	pids []int // of the servers; guarded by mu
 }
 
-// ports are the addresses of a server.
-type ports struct{ client, peer string }
+// serverAddrs are the addresses of a server.
+type serverAddrs struct{ client, peer string }
 
-// front returns the addresses that the i-th server must advertise if it listens at own.
-func (n *network) front(i int, own ports) (ports, error) {
+// addLinks creates the links to the i-th server, which listens at own. It returns the addresses
+// that the server must advertise.
+func (n *network) addLinks(i int, own serverAddrs) (serverAddrs, error) {
 	if n == nil {
 		return own, nil
 	}
 	link, err := proxy.New(own.client, proxy.Options{})
 	if err != nil {
-		return ports{}, err
+		return serverAddrs{}, err
 	}
 	n.clients = append(n.clients, link)
 	for from := range n.peers {
 		n.peers[from][i], err = proxy.New(own.peer, proxy.Options{})
 		if err != nil {
-			return ports{}, err
+			return serverAddrs{}, err
 		}
 	}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		return ports{}, err
+		return serverAddrs{}, err
 	}
 	n.listeners = append(n.listeners, ln)
 	n.accepting.Go(func() { n.accept(ln, i) })
-	return ports{client: link.Addr(), peer: ln.Addr().String()}, nil
+	return serverAddrs{client: link.Addr(), peer: ln.Addr().String()}, nil
 }
 
 // admit lets the servers connect to each other.

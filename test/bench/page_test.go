@@ -65,7 +65,7 @@ func TestThePageHasAllRows(t *testing.T) {
 	c.trials = 3 // as with -redis
 	for _, r := range allRows {
 		for _, system := range append([]string{r.doozer, atRev(r.doozer, c.revs[0]), atRev(r.doozer, c.revs[1])}, r.etcd...) {
-			cell := c.cell(r.work.name, system)
+			cell := c.cell(r.workload.name, system)
 			cell.Rounds = append(cell.Rounds, figures{r.figure: 1234567})
 		}
 	}

@@ -11,16 +11,16 @@ import (
 	"sync"
 )
 
-// startProfiles profiles doozer's nodes, this process and the crowds until stop is
+// startProfiles profiles doozer's nodes, this process and the pools until stop is
 // called, if o.profiles is set. The files in that directory are:
 //
 //	leader.cpu.N, followerI.cpu.N   processor time in the N-th second; pprof merges them
 //	leader.heap, followerI.heap     the heap at the end, after a collection
 //	load.cpu, load.heap             this process, which has the callers' clients
-//	programs.cpu, programs.heap     the first process of a crowd
+//	programs.cpu, programs.heap     the first process of a pool
 //
-// A missing profile is reported, but doesn't fail the work. stop is idempotent.
-func (o *options) startProfiles(s system, crowds ...*crowd) (stop func()) {
+// A missing profile is reported, but doesn't fail the workload. stop is idempotent.
+func (o *options) startProfiles(s system, pools ...*programPool) (stop func()) {
 	d, ok := s.(*doozer)
 	if port, isPort := s.(*doozerEtcd); isPort {
 		d, ok = &port.doozer, true
@@ -39,7 +39,7 @@ func (o *options) startProfiles(s system, crowds ...*crowd) (stop func()) {
 		report(os.Remove(file))
 	}
 	report(os.MkdirAll(o.profiles, 0o755))
-	leader, err := leading(d)
+	leader, err := awaitLeader(d)
 	report(err)
 	done := make(chan struct{})
 	var nodes sync.WaitGroup
@@ -54,14 +54,14 @@ func (o *options) startProfiles(s system, crowds ...*crowd) (stop func()) {
 	}
 	own := &ownProfile{}
 	report(own.start(filepath.Join(o.profiles, "load")))
-	for _, c := range crowds {
-		report(c.first().run("profile " + filepath.Join(o.profiles, "programs")))
+	for _, pool := range pools {
+		report(pool.first().run("profile " + filepath.Join(o.profiles, "programs")))
 	}
 	return sync.OnceFunc(func() {
 		close(done)
 		report(own.stop())
-		for _, c := range crowds {
-			report(c.first().run("profiled"))
+		for _, pool := range pools {
+			report(pool.first().run("profiled"))
 		}
 		nodes.Wait()
 	})

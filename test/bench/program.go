@@ -16,11 +16,11 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 )
 
-// programsArg as the first argument makes the process a part of a crowd.
+// programsArg as the first argument makes the process a part of a pool.
 const programsArg = "-programs"
 
-// crowdFile is the file that all programs watch.
-const crowdFile = "/crowd"
+// watchedFile is the file that all programs watch.
+const watchedFile = "/crowd"
 
 // A process starts startWidth programs at a time.
 const startWidth = 32
@@ -29,12 +29,12 @@ const startWidth = 32
 type program struct {
 	index  int
 	client *client.Client
-	etcd   *clientv3.Client // replaces client in a crowd of etcd's clients
+	etcd   *clientv3.Client // replaces client in a pool of etcd's clients
 	lost   <-chan struct{}  // closed when its session misses a deadline; nil without one
 }
 
-// programs are the programs of one process.
-type programs struct {
+// programSet has the programs of one process of a programPool.
+type programSet struct {
 	target string
 	list   []program
 	// ctx is canceled when a watch fails.
@@ -46,7 +46,7 @@ type programs struct {
 	reached chan struct{}
 }
 
-// runPrograms is the main function of a process of a crowd. It reads commands from
+// runPrograms is the main function of a process of a pool. It reads commands from
 // standard input, one in each line, and responds to each with "ok". Unlike the load,
 // the process collects garbage as any Go program does, because its memory is measured.
 func runPrograms(target, count string) error {
@@ -54,7 +54,7 @@ func runPrograms(target, count string) error {
 	if err != nil {
 		return err
 	}
-	ps := &programs{target: target, list: make([]program, n), reached: make(chan struct{}, 1)}
+	ps := &programSet{target: target, list: make([]program, n), reached: make(chan struct{}, 1)}
 	ps.ctx, ps.fail = context.WithCancelCause(context.Background())
 	watch, openSession := ps.watch, ps.openSession
 	if strings.HasPrefix(target, etcdScheme) {
@@ -84,7 +84,7 @@ func runPrograms(target, count string) error {
 }
 
 // each calls fn for every program, with up to startWidth calls at a time.
-func (ps *programs) each(fn func(*program) error) error {
+func (ps *programSet) each(fn func(*program) error) error {
 	var g errgroup.Group
 	g.SetLimit(startWidth)
 	for i := range ps.list {
@@ -94,12 +94,12 @@ func (ps *programs) each(fn func(*program) error) error {
 	return g.Wait()
 }
 
-// watch opens p's client, and returns when p has the current value of crowdFile.
-func (ps *programs) watch(p *program) (err error) {
+// watch opens p's client, and returns when p has the current value of watchedFile.
+func (ps *programSet) watch(p *program) (err error) {
 	if p.client, err = client.Open(ps.ctx, ps.target); err != nil {
 		return err
 	}
-	w := p.client.Watcher(crowdFile, client.Snapshot())
+	w := p.client.Watcher(watchedFile, client.Snapshot())
 	if _, err := w.Next(ps.ctx); err != nil {
 		return err
 	}
@@ -116,22 +116,22 @@ func (ps *programs) watch(p *program) (err error) {
 }
 
 // received counts a change that a program has received.
-func (ps *programs) received() {
+func (ps *programSet) received() {
 	if ps.events.Add(1)%int64(len(ps.list)) == 0 {
 		ps.reached <- struct{}{}
 	}
 }
 
-func (ps *programs) openSession(p *program) error {
+func (ps *programSet) openSession(p *program) error {
 	s, err := session.Open(ps.ctx, p.client)
 	if err != nil {
 		return err
 	}
-	life, err := s.Life(ps.ctx)
+	generation, err := s.Generation(ps.ctx)
 	if err != nil {
 		return err
 	}
-	span, err := life.Span(ps.ctx)
+	span, err := generation.Span(ps.ctx)
 	if err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (ps *programs) openSession(p *program) error {
 }
 
 // awaitChange waits until all programs have received the next change.
-func (ps *programs) awaitChange() error {
+func (ps *programSet) awaitChange() error {
 	select {
 	case <-ps.reached:
 		return nil
@@ -151,7 +151,7 @@ func (ps *programs) awaitChange() error {
 
 // check returns an error if a watch has failed, or if a program would have had to
 // give up its locks.
-func (ps *programs) check() error {
+func (ps *programSet) check() error {
 	lost := 0
 	for _, p := range ps.list {
 		select {

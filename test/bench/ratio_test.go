@@ -17,7 +17,7 @@ func TestRatio(t *testing.T) {
 		{"zero", "time ms", []float64{0}, []float64{1}, "–"},
 	}
 	for _, tt := range tests {
-		if got := newRatio(tt.figure, tt.ours, tt.theirs).format(short); got != tt.want {
+		if got := newRatio(tt.figure, tt.ours, tt.theirs).format(threeDigits); got != tt.want {
 			t.Errorf("%s: ratio of %v to %v = %s, want %s", tt.name, tt.ours, tt.theirs, got, tt.want)
 		}
 	}

@@ -42,7 +42,8 @@ var redisRows = []redisRow{
 	{title: "agents or Sentinels down for 4 s", fault: "all-guards"},
 }
 
-// failoverResult is the type summary of test/failover.
+// failoverResult mirrors the type summary, which test/failover writes as JSON. Its fields must
+// have the names that they have there.
 type failoverResult struct {
 	Fault, System                      string
 	Trials, Failed, Tilted             int

@@ -27,7 +27,7 @@ func (c *comparison) table(part string) string {
 		if r.part != part {
 			continue
 		}
-		doozer := c.cell(r.work.name, r.doozer)
+		doozer := c.cell(r.workload.name, r.doozer)
 		etcd := c.bestEtcd(r)
 		line := []string{
 			c.expand(r.title), doozer.format(r.figure, rounded), etcd.format(r.figure, rounded),
@@ -49,10 +49,10 @@ func (c *comparison) table(part string) string {
 func (c *comparison) revisionTable(rev string) string {
 	lines := [][]string{{"", "this tree", rev, "ratio", "this tree, µs", rev + ", µs", "ratio"}}
 	for _, r := range c.rows {
-		ours := c.cell(r.work.name, r.doozer)
-		theirs := c.cell(r.work.name, atRev(r.doozer, rev))
-		line := append([]string{r.name}, sideBySide(r.figure, ours, theirs, short)...)
-		line = append(line, sideBySide(costFigures[r.figure], ours, theirs, short)...)
+		ours := c.cell(r.workload.name, r.doozer)
+		theirs := c.cell(r.workload.name, atRev(r.doozer, rev))
+		line := append([]string{r.name}, sideBySide(r.figure, ours, theirs, threeDigits)...)
+		line = append(line, sideBySide(costFigures[r.figure], ours, theirs, threeDigits)...)
 		lines = append(lines, line)
 	}
 	return markdown(1, lines)
@@ -88,7 +88,7 @@ func (c *cell) format(figure string, number func(float64) string) string {
 func (c *comparison) bestEtcd(r row) *cell {
 	var cells []*cell
 	for _, system := range r.etcd {
-		cell := c.cell(r.work.name, system)
+		cell := c.cell(r.workload.name, system)
 		if cell.Missing != "" {
 			return cell
 		}
@@ -127,13 +127,13 @@ func (c *comparison) expand(text string) string {
 // belong to other revisions.
 func (c *comparison) failures(w io.Writer) error {
 	failed := 0
-	for _, work := range slices.Sorted(maps.Keys(c.Cells)) {
-		for _, system := range slices.Sorted(maps.Keys(c.Cells[work])) {
-			why := c.cell(work, system).Missing
+	for _, workload := range slices.Sorted(maps.Keys(c.Cells)) {
+		for _, system := range slices.Sorted(maps.Keys(c.Cells[workload])) {
+			why := c.cell(workload, system).Missing
 			if why == "" {
 				continue
 			}
-			fmt.Fprintf(w, "\n%s, %s: %s\n", system, work, why)
+			fmt.Fprintf(w, "\n%s, %s: %s\n", system, workload, why)
 			if !strings.Contains(system, "@") {
 				failed++
 			}

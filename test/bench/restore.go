@@ -14,9 +14,9 @@ import (
 // backupAndRestore times a backup of many files during writes. Then it times the restore of that
 // backup, both alone and up to the first read from a server.
 func backupAndRestore(s system, o *options) (figures, error) {
-	b, ok := s.(saver)
+	b, ok := s.(backupSystem)
 	if !ok {
-		return nil, errNotDone
+		return nil, errUnsupported
 	}
 	p := o.manyFiles()
 	if err := p.fillOnce(s); err != nil {

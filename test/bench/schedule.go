@@ -11,24 +11,24 @@ import (
 // scheduledTimeout limits each call of a schedule. It is the default of doozer's client.
 const scheduledTimeout = 10 * time.Second
 
-// schedule starts calls at fixed times. Callers that waited for their responses would
+// callSchedule starts calls at fixed times. Callers that waited for their responses would
 // make few calls during an outage, and so hide it from the share of successful calls.
-type schedule struct {
+type callSchedule struct {
 	every time.Duration
 	calls int  // number of calls that start together
 	size  int  // of the value, in bytes
 	reads bool // every second call is a read
 }
 
-// outcome is the result of a call. Times count from the start of the schedule.
-type outcome struct {
+// callOutcome is the result of a call. Times count from the start of the schedule.
+type callOutcome struct {
 	read, ok   bool
 	start, end time.Duration
 }
 
 // run starts calls for the given time, and waits for all of them.
-func (s schedule) run(c conn, length time.Duration) []outcome {
-	outcomes := make([]outcome, s.calls*max(1, int(length/s.every)))
+func (s callSchedule) run(c conn, length time.Duration) []callOutcome {
+	outcomes := make([]callOutcome, s.calls*max(1, int(length/s.every)))
 	began := time.Now()
 	var calls sync.WaitGroup
 	for i := range outcomes {
@@ -46,7 +46,7 @@ func (s schedule) run(c conn, length time.Duration) []outcome {
 }
 
 // call reads or writes the schedule's file.
-func (s schedule) call(c conn, read bool) error {
+func (s callSchedule) call(c conn, read bool) error {
 	const key = "/scheduled"
 	ctx, cancel := context.WithTimeout(context.Background(), scheduledTimeout)
 	defer cancel()
@@ -58,8 +58,8 @@ func (s schedule) call(c conn, read bool) error {
 	return c.set(ctx, key, value)
 }
 
-// tally sums up one or more runs of a schedule.
-type tally struct {
+// callSummary sums up one or more runs of a schedule.
+type callSummary struct {
 	calls, ok int
 	// outage is the longest time from the start of a write until any write succeeded, or
 	// the same for reads. If none did, it lasts until the last call started,
@@ -68,13 +68,13 @@ type tally struct {
 	elections int
 }
 
-func tallyOf(outcomes []outcome) tally {
-	t := tally{calls: len(outcomes)}
+func summarize(outcomes []callOutcome) callSummary {
+	summary := callSummary{calls: len(outcomes)}
 	var last time.Duration
 	for _, o := range outcomes {
 		last = max(last, o.start)
 		if o.ok {
-			t.ok++
+			summary.ok++
 		}
 	}
 	for _, o := range outcomes {
@@ -88,14 +88,14 @@ func tallyOf(outcomes []outcome) tally {
 		if len(successes) > 0 {
 			next = slices.Min(successes)
 		}
-		t.outage = max(t.outage, next-o.start)
+		summary.outage = max(summary.outage, next-o.start)
 	}
-	return t
+	return summary
 }
 
-func (t *tally) add(other tally) {
-	t.calls += other.calls
-	t.ok += other.ok
-	t.outage = max(t.outage, other.outage)
-	t.elections += other.elections
+func (summary *callSummary) add(other callSummary) {
+	summary.calls += other.calls
+	summary.ok += other.ok
+	summary.outage = max(summary.outage, other.outage)
+	summary.elections += other.elections
 }

@@ -8,54 +8,54 @@ import (
 	"time"
 )
 
-// call runs one operation.
-type call func(c *caller, b *workload) error
+// operation makes one call of a caller, on the files of fo.
+type operation func(c *caller, fo *fileOperation) error
 
-// calls are the operations of throughput work.
-var calls = map[string]call{
-	"set": func(c *caller, b *workload) error {
-		return c.conn.set(c.ctx, b.key(c), nextValue(b.size))
+// operations are what the throughput workloads can repeat, by name.
+var operations = map[string]operation{
+	"set": func(c *caller, fo *fileOperation) error {
+		return c.conn.set(c.ctx, fo.key(c), nextValue(fo.size))
 	},
-	"get": func(c *caller, b *workload) error {
-		return c.conn.get(c.ctx, b.key(c))
+	"get": func(c *caller, fo *fileOperation) error {
+		return c.conn.get(c.ctx, fo.key(c))
 	},
-	"list": func(c *caller, b *workload) error {
-		n, err := c.conn.list(c.ctx, b.dirs[c.rand.IntN(len(b.dirs))])
+	"list": func(c *caller, fo *fileOperation) error {
+		n, err := c.conn.list(c.ctx, fo.dirs[c.rand.IntN(len(fo.dirs))])
 		if err == nil && n == 0 {
 			err = errors.New("an empty list")
 		}
 		return err
 	},
-	"set-one": func(c *caller, b *workload) error {
-		return c.conn.set(c.ctx, b.paths[0], nextValue(b.size))
+	"set-one": func(c *caller, fo *fileOperation) error {
+		return c.conn.set(c.ctx, fo.paths[0], nextValue(fo.size))
 	},
 	"first":          readFirst,
 	"first-changing": changeAndReadFirst,
 }
 
 // readFirst reads the first of all keys.
-func readFirst(c *caller, b *workload) error {
+func readFirst(c *caller, fo *fileOperation) error {
 	conn, ok := c.conn.(*etcdConn)
 	if !ok {
-		return errNotDone
+		return errUnsupported
 	}
-	return conn.first(c.ctx, path.Dir(b.dirs[0]))
+	return conn.first(c.ctx, path.Dir(fo.dirs[0]))
 }
 
 // changeAndReadFirst is like readFirst, but first deletes a key and puts it again.
-func changeAndReadFirst(c *caller, b *workload) error {
+func changeAndReadFirst(c *caller, fo *fileOperation) error {
 	conn, ok := c.conn.(*etcdConn)
 	if !ok {
-		return errNotDone
+		return errUnsupported
 	}
-	key := b.key(c)
+	key := fo.key(c)
 	if _, err := conn.Delete(c.ctx, key); err != nil {
 		return err
 	}
-	if err := conn.set(c.ctx, key, nextValue(b.size)); err != nil {
+	if err := conn.set(c.ctx, key, nextValue(fo.size)); err != nil {
 		return err
 	}
-	return readFirst(c, b)
+	return readFirst(c, fo)
 }
 
 // dirKeys is the number of files in a directory.
@@ -64,7 +64,7 @@ const dirKeys = 100
 // keyPath returns the path of the i-th file. Files are spread over directories.
 func keyPath(prefix string, i int) string { return fmt.Sprintf("%s/%d/%d", prefix, i/dirKeys, i) }
 
-// fileSet is a set of files that works read and write.
+// fileSet is a set of files that workloads read and write.
 type fileSet struct {
 	paths []string
 	dirs  []string // the directories with dirKeys files
@@ -85,29 +85,29 @@ func newFileSet(prefix string, n, size int) *fileSet {
 	return p
 }
 
-// workload is the operation of a measurement, with its files.
-type workload struct {
+// fileOperation is the operation that a measurement repeats, with the files that it uses.
+type fileOperation struct {
 	*fileSet
-	call call
+	call operation
 }
 
-func (b *workload) key(c *caller) string { return b.paths[c.rand.IntN(len(b.paths))] }
+func (fo *fileOperation) key(c *caller) string { return fo.paths[c.rand.IntN(len(fo.paths))] }
 
 // closedLoop makes calls until the measurement is over. Each call starts when the
 // previous one returns. It counts the calls that return during the measurement,
 // whenever they started. Otherwise a system would lose one call of each caller, which
 // is a large share for a slow system in a short measurement.
-func (b *workload) closedLoop(all *callers, c *caller) {
+func (fo *fileOperation) closedLoop(all *callerGroup, c *caller) {
 	began := all.now()
-	for all.phase.Load() != over {
+	for all.phase.Load() != phaseDone {
 		c.reportStart(began)
-		err := b.call(c, b)
+		err := fo.call(c, fo)
 		end := all.now()
 		if err != nil {
 			all.abort(err)
 			return
 		}
-		if all.phase.Load() == measuring {
+		if all.phase.Load() == phaseMeasure {
 			all.latency.add(time.Duration(end - began))
 		}
 		began = end
@@ -127,27 +127,27 @@ func (p *fileSet) measure(s system, o *options, op string, n, conns int, span ti
 		return nil, err
 	}
 	defer closeAll(cs)
-	b := &workload{fileSet: p, call: calls[op]}
-	all := newCallers(cs, n)
+	fo := &fileOperation{fileSet: p, call: operations[op]}
+	all := newCallerGroup(cs, n)
 	var connected sync.WaitGroup // some clients connect in their first call
 	connected.Add(n)
 	all.start(func(c *caller) {
 		c.reportStart(all.now())
-		if err := b.call(c, b); err != nil {
+		if err := fo.call(c, fo); err != nil {
 			all.abort(err)
 		}
 		connected.Done()
-		b.closedLoop(all, c)
+		fo.closedLoop(all, c)
 	})
 	connected.Wait()
 	all.sleep(o.warmup)
 	defer o.startProfiles(s)()
 	before := usedCPU(s)
 	own := ownCPU()
-	all.phase.CompareAndSwap(warming, measuring)
+	all.phase.CompareAndSwap(phaseWarmup, phaseMeasure)
 	start := time.Now()
 	all.sleep(span)
-	all.phase.Store(over)
+	all.phase.Store(phaseDone)
 	took := time.Since(start)
 	cpu := usedCPU(s) - before
 	own = ownCPU() - own

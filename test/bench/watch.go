@@ -113,12 +113,12 @@ func fanout(s system, o *options, n int) (figures, error) {
 	}
 	var writes atomic.Int64
 	ahead := max(aheadEvents, int64(aheadWrites*n))
-	all := newCallers(w.conns, 16)
+	all := newCallerGroup(w.conns, 16)
 	value := make([]byte, o.value)
 	next := atomic.Int64{}
 	all.start(func(c *caller) {
 		key := fmt.Sprintf("/fan/%d", next.Add(1))
-		for all.phase.Load() != over {
+		for all.phase.Load() != phaseDone {
 			if writes.Load()*int64(n)-w.events() > ahead {
 				time.Sleep(200 * time.Microsecond)
 				continue
@@ -145,7 +145,7 @@ func fanout(s system, o *options, n int) (figures, error) {
 	own = ownCPU() - own
 	events = w.events() - events
 	written = writes.Load() - written
-	all.phase.Store(over)
+	all.phase.Store(phaseDone)
 	if _, err := all.wait(); err != nil {
 		return nil, err
 	}

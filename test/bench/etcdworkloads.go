@@ -12,7 +12,7 @@ import (
 	"github.com/doozer-store/doozer/drill/proxy"
 )
 
-// This file has the works that only etcd's API can express. Each checks its responses.
+// This file has the workloads that only etcd's API can express. Each checks its responses.
 
 const (
 	deletedKeys = 10_000
@@ -23,7 +23,7 @@ const (
 	peerDelay = 5 * time.Millisecond
 )
 
-// distantGroup is the group of works whose servers are peerDelay apart.
+// distantGroup is the group of workloads whose servers are peerDelay apart.
 const distantGroup = "distant"
 
 func (n *network) delayPeers(delay time.Duration) {
@@ -35,10 +35,10 @@ func (n *network) delayPeers(delay time.Duration) {
 // etcdClients has a client for each server. The leader's client is first.
 type etcdClients []*clientv3.Client
 
-// etcdWork returns a work for systems whose clients are spread and are those of etcd.
-func etcdWork(name, group string, do func(etcdClients, context.Context, *options) (figures, error)) *work {
-	return &work{name: name, group: group, do: func(s system, o *options) (figures, error) {
-		leader, err := leading(s)
+// etcdWorkload returns a workload for systems whose clients are spread and are those of etcd.
+func etcdWorkload(name, group string, do func(etcdClients, context.Context, *options) (figures, error)) *workload {
+	return &workload{name: name, group: group, do: func(s system, o *options) (figures, error) {
+		leader, err := awaitLeader(s)
 		if err != nil {
 			return nil, err
 		}
