@@ -2,11 +2,16 @@
 // commands on any node, and all nodes apply them in the same order. The package also decides
 // when a read may be served. It does not access files.
 //
-// A Node uses a Log, a Transport and a StateMachine. Its core makes all decisions and does
-// no I/O. A Node drives it with goroutines, and a simulation calls it directly.
+// A Node uses a Log, a Transport and a StateMachine. The unexported type core wraps raft's RawNode.
+// It makes all decisions of a node, and does no I/O. A Node drives it with goroutines, and a
+// simulation drives it step by step (Stepper).
 //
-// The core changes some of raft's messages, and raft would be unsafe here without holdVotes
-// and dropStaleAcks. "Upgrade raft" in CONTRIBUTING.md lists all changes and assumptions.
+// A command is one write of a caller, and a log entry holds a batch of commands. A checkpoint is
+// the state machine's copy on the node's own disk, which lets the log be compacted. A snapshot is
+// such a copy on its way to a follower that is far behind.
+//
+// The core changes some of raft's messages, and raft would be unsafe here without holdVotes and
+// dropStaleAcks. UPGRADING-RAFT.md lists all changes and assumptions.
 //
 // # Goroutines
 //
@@ -39,23 +44,25 @@
 // Its outcome is unknown (ErrUnknown) only if its deadline passes, if its node
 // stops, or if its node had to skip entries by installing a snapshot.
 //
-// If the connection to the leader breaks within a term, the node forwards all
-// pending commands again, in order of their ids. It does the same if the leader has
-// not put them into the log for a long time. The leader drops those that it has
-// already accepted. Each group contains the id of the command before it, and the
-// leader accepts no group if earlier commands are missing. So for each process,
-// there is one id up to which the leader has accepted all commands.
+// Forwarded commands may also vanish within a term, so each process numbers its commands with
+// rising ids. If the connection to the leader breaks, the node forwards all pending commands again,
+// in order of their ids. It does the same if the leader has not put them into the log for a long
+// time.
+//
+// Commands travel in groups. Each group contains the id of the command before it, and the leader
+// accepts no group if earlier commands are missing. So the leader has accepted all commands of a
+// process up to some id, and none after it. It needs only that id to drop the duplicates.
 //
 // Large commands are passed on only as fast as the links carry them, and small ones
 // overtake those that wait (large.go).
 //
 // # Reads
 //
-// ReadIndex obtains the leader's commit index, and a majority's word that there is no
-// later leader. That takes one round trip, and does not rely on clocks. A leader asks
-// raft (ReadOnlySafe), and other nodes ask the voters themselves (witness.go). All waiting
-// reads share one request, and each request has a context that is never used again. The
-// reads complete when this node has applied the index.
+// ReadIndex obtains the leader's commit index, and a majority confirms that there is no later
+// leader. That takes one round trip, and does not rely on clocks. A leader asks raft
+// (ReadOnlySafe), and other nodes ask the voters themselves (followerread.go). All waiting reads
+// share one request, and each request has a context that is never used again. The reads complete
+// when this node has applied the index.
 //
 // # Failure of the leader
 //
@@ -65,7 +72,7 @@
 //
 // A slow disk is no failure. A leader transfers leadership only if the followers commit
 // much faster than it writes (slowdisk.go). A node that has voted waits for the result,
-// even if the syncs of the election take longer than its timeout (ballot.go).
+// even if the syncs of the election take longer than its timeout (campaignhold.go).
 //
 // # Membership changes
 //

@@ -17,7 +17,7 @@ const (
 	campaignRepeat = 40 * time.Millisecond
 	campaignTries  = 12
 	// candidateRepeats is the number of campaignRepeat periods in which a candidate
-	// waits for votes once its ballot has closed. By then, the votes are probably split.
+	// waits for votes once its campaignHold has ended. By then, the votes are probably split.
 	candidateRepeats = 3
 )
 
@@ -26,11 +26,11 @@ const (
 // started. PreVote makes an unnecessary campaign harmless. Owned by the core.
 type earlyCampaign struct {
 	rand *rand.Rand
-	// next is the time of the next campaign, or zero; tries is the number of
-	// campaigns left.
-	next  time.Time
+	// next is the time of the next campaign, or zero.
+	next time.Time
+	// tries is the number of campaigns left.
 	tries int
-	// rounds counts the calls of campaign since this node last started a campaign.
+	// rounds counts the calls of startIfDue since this node last started a campaign.
 	rounds int
 	// hadLeader is set once a leader was known, which ends the startup.
 	hadLeader bool
@@ -76,7 +76,7 @@ func (e *earlyCampaign) peerUp(c *core, id uint64) {
 	}
 }
 
-// peerDown records a lost connection. refused means that the peer's process is dead. If
+// peerDown records a broken connection. refused means that the peer's process is dead. If
 // the peer was the leader, this node schedules campaigns.
 func (e *earlyCampaign) peerDown(c *core, id uint64, refused bool) {
 	delete(e.connected, id)
@@ -114,7 +114,7 @@ func (e *earlyCampaign) jitter() time.Duration {
 	return time.Duration(e.rand.Int64N(int64(3 * time.Millisecond)))
 }
 
-// startIfDue campaigns if the time for it has come.
+// startIfDue starts the planned campaign if its time has come.
 func (e *earlyCampaign) startIfDue(c *core) {
 	if e.next.IsZero() || c.now.Before(e.next) {
 		return

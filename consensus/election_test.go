@@ -360,10 +360,10 @@ func TestSlowDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1, nil)
 		l := c.leader()
-		gate := make(chan struct{})
-		free := sync.OnceFunc(func() { close(gate) })
+		resume := make(chan struct{})
+		free := sync.OnceFunc(func() { close(resume) })
 		defer free()
-		c.hosts[l].log.setHook(func([]*raftpb.Entry) error { <-gate; return nil })
+		c.hosts[l].log.setHook(func([]*raftpb.Entry) error { <-resume; return nil })
 		stuck := c.propose(l, "stuck", patience)
 		f := c.followers()[0]
 		poll.Until(t, "another leader", func() bool { return c.node(f).Leader() != l && c.node(f).Leader() != 0 })

@@ -184,15 +184,15 @@ func (b *diskCluster) deliver() {
 	d := b.mail[0]
 	b.mail = b.mail[1:]
 	from, to := b.nodes[d.from], b.nodes[d.to]
-	lost := to == nil || to.Err() != nil || b.cut && (d.from == faulty || d.to == faulty)
+	dropped := to == nil || to.Err() != nil || b.cut && (d.from == faulty || d.to == faulty)
 	if d.m.GetType() != raftpb.MsgSnap {
-		if !lost {
+		if !dropped {
 			to.Receive(d.from, []*raftpb.Message{d.m})
 		}
 		return
 	}
 	err := errors.New("lost")
-	if !lost && from != nil {
+	if !dropped && from != nil {
 		meta, r, openErr := b.state[d.from].OpenSnapshot()
 		if openErr != nil {
 			b.t.Fatal(openErr)

@@ -31,8 +31,8 @@ func TestHandoverEnds(t *testing.T) {
 		"the successor catches up slowly":   {commit: time.Second, lags: true, want: handoverCommits * time.Second},
 		"the successor hangs while it lags": {commit: time.Second, lags: true, hung: true, want: timeout},
 	} {
-		var lost uint64
-		l := newLab(t, 3, func(c *Config) { c.Transport = lossyTransport{disconnected: &lost} })
+		var disconnected uint64
+		l := newLab(t, 3, func(c *Config) { c.Transport = lossyTransport{disconnected: &disconnected} })
 		l.elect(1)
 		leader := l.cores[0]
 		propose := func() {
@@ -56,7 +56,7 @@ func TestHandoverEnds(t *testing.T) {
 		}
 		propose()
 		if c.disconnects {
-			lost = successor
+			disconnected = successor
 		}
 		l.runUntil(1000, func() bool {
 			if leader.c.lastIndex == last && !c.abandoned {

@@ -36,8 +36,8 @@ type largeItem struct {
 	group    []byte
 }
 
-// largeWindow limits the bytes in flight to about what has arrived within the last
-// windowTime. Owned by the core.
+// largeWindow limits the bytes of large commands in flight to about what has arrived within the
+// last windowTime. Owned by the core.
 type largeWindow struct {
 	at       time.Time // of the last update
 	inFlight int

@@ -44,10 +44,10 @@ func newMachine(m Meta) *machine {
 
 func (m *machine) Apply(index uint64, now int64, commands [][]byte, results []any) {
 	m.mu.Lock()
-	gate := m.resumeApply
+	resume := m.resumeApply
 	m.mu.Unlock()
-	if gate != nil {
-		<-gate
+	if resume != nil {
+		<-resume
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -69,10 +69,10 @@ func (m *machine) Checkpoint(meta Meta) func() error {
 	installs := m.installs
 	return func() error {
 		m.mu.Lock()
-		gate := m.resumeCheckpoint
+		resume := m.resumeCheckpoint
 		m.mu.Unlock()
-		if gate != nil {
-			<-gate
+		if resume != nil {
+			<-resume
 		}
 		m.mu.Lock()
 		defer m.mu.Unlock()

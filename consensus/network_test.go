@@ -231,14 +231,14 @@ func (w *network) snapshot(from uint64, m *raftpb.Message) {
 		return
 	}
 	err := errCutStream
-	var lost bool
+	var dropped bool
 	var hook func(from, to uint64, m *raftpb.Message) error
 	w.set(func(w *network) {
 		l := w.link(from, m.GetTo())
-		lost = l.cut || l.down
+		dropped = l.cut || l.down
 		hook = w.sendSnapshot
 	})
-	if receiver != nil && !lost {
+	if receiver != nil && !dropped {
 		meta, r, _ := sender.cfg.Machine.OpenSnapshot()
 		m = proto.Clone(m).(*raftpb.Message)
 		m.Snapshot = &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{

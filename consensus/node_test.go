@@ -56,12 +56,12 @@ func TestReadOfOneNodeWaits(t *testing.T) {
 		if s := c.hosts[1].log.state(); s.hs.GetCommit() >= s.last() {
 			t.Fatalf("the commit index is %d of %d, so the test is void", s.hs.GetCommit(), s.last())
 		}
-		gate := make(chan struct{})
-		free := sync.OnceFunc(func() { close(gate) })
+		resume := make(chan struct{})
+		free := sync.OnceFunc(func() { close(resume) })
 		defer free()
 		c.hosts[1].log.setHook(func(entries []*raftpb.Entry) error {
 			if len(entries) > 0 {
-				<-gate
+				<-resume
 			}
 			return nil
 		})

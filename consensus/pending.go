@@ -10,7 +10,7 @@ import (
 
 // Proposal is a command that waits for its result. From Propose until Done is
 // called, the node owns it. Within the node, the core uses it, and from assign on
-// also the applier, guarded by pending's mutex.
+// also the applier, guarded by the mutex of proposalTable.
 type Proposal struct {
 	Data     []byte
 	Deadline time.Time
@@ -34,9 +34,9 @@ type Proposal struct {
 	completed bool
 }
 
-// proposalTable contains the proposals that a leader has. The core adds them, and the
-// applier removes them when it reaches their command. The mutex is held for whole
-// batches, but never during a callback.
+// proposalTable contains this node's proposals that were submitted to a leader, and have no result
+// yet. The core adds them, and the applier removes them when it reaches their command. The mutex is
+// held for whole batches, but never during a callback.
 type proposalTable struct {
 	// commit is raft's commit index. It is atomic because Status reads it too.
 	commit atomic.Uint64

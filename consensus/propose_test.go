@@ -131,7 +131,7 @@ func TestNextEntry(t *testing.T) {
 	}
 	for name, tc := range map[string]struct {
 		queue     []*Proposal
-		remote    [][]byte
+		forwarded [][]byte
 		n, groups int
 	}{
 		"own alone":          {many(100, 84), nil, 10, 0},
@@ -143,7 +143,7 @@ func TestNextEntry(t *testing.T) {
 		"a large one first":  {append(many(1, 5000), many(5, 1)...), groups(2, 10), 1, 0},
 		"large ones of both": {many(2, 5000), groups(2, 5000), 1, 0},
 	} {
-		c := &core{limits: Limits{EntryBytes: 1000}, queue: tc.queue, forwardedGroups: tc.remote}
+		c := &core{limits: Limits{EntryBytes: 1000}, queue: tc.queue, forwardedGroups: tc.forwarded}
 		if n, g, size := c.nextEntry(); n != tc.n || g != tc.groups || size < 1 {
 			t.Errorf("%s: %d commands and %d groups, want %d and %d", name, n, g, tc.n, tc.groups)
 		}

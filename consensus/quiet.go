@@ -2,10 +2,10 @@ package consensus
 
 import "time"
 
-// A store with few writes would need years for Config.CheckpointBytes of log. Until then,
-// each write would be in the log alone, where any damage loses it. So a node also makes a
-// checkpoint after a quietPeriod in which it has applied less than quietBytes. These are at
-// most 512 entries, so a busy node makes no such checkpoints.
+// A store with few writes would need years for Config.CheckpointBytes of log. Until then, the log
+// would have the only copy of each write, and any damage there would lose it. So a node also makes
+// a checkpoint after a quietPeriod in which it has applied less than quietBytes. These are at most
+// 512 entries, so a busy node makes no such checkpoints.
 const (
 	quietPeriod = time.Minute
 	quietBytes  = 512 * entryCost

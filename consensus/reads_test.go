@@ -116,15 +116,15 @@ func TestReadRetry(t *testing.T) {
 		c := newCluster(t, 3, 1, nil)
 		l := c.leader()
 		f := c.followers()[0]
-		var lost atomic.Int64
+		var dropped atomic.Int64
 		contexts := make(chan string, 1000)
 		c.net.set(func(w *network) {
 			w.filter = func(from, _ uint64, m *raftpb.Message) bool {
 				if m.GetType() == raftpb.MsgReadIndex {
 					contexts <- string(m.GetEntries()[0].GetData())
-					return lost.Add(1) > 2
+					return dropped.Add(1) > 2
 				}
-				return m.GetType() != raftpb.MsgReadIndexResp || lost.Add(1) > 4
+				return m.GetType() != raftpb.MsgReadIndexResp || dropped.Add(1) > 4
 			}
 		})
 		c.must(l, "x")
@@ -229,9 +229,9 @@ func TestConfirmedReadExpires(t *testing.T) {
 		c := newCluster(t, 3, 1, nil)
 		l := c.leader()
 		f := c.followers()[0]
-		gate := make(chan struct{})
+		resume := make(chan struct{})
 		h := c.hosts[f]
-		h.machine.with(func() { h.machine.resumeApply = gate })
+		h.machine.with(func() { h.machine.resumeApply = resume })
 		c.must(l, "x")
 		begin := time.Now()
 		if err := get(t, "read", c.read(f, 100*time.Millisecond)); err != ErrDeadline {
@@ -241,7 +241,7 @@ func TestConfirmedReadExpires(t *testing.T) {
 			t.Errorf("it took %v", d)
 		}
 		h.machine.with(func() { h.machine.resumeApply = nil })
-		close(gate)
+		close(resume)
 		if err := get(t, "read", c.read(f, patience)); err != nil {
 			t.Error(err)
 		}

@@ -76,8 +76,8 @@ func receiveOrStop[T any](ctx context.Context, n *Node, c <-chan T) (v T, err er
 	}
 }
 
-// await calls done at once and then at each tick, until it returns true. Its errors are
-// those of receive.
+// await calls done at once and then at each tick, until it returns true. Its errors are those of
+// receiveOrStop.
 func (n *Node) await(ctx context.Context, done func() bool) error {
 	ticker := time.NewTicker(n.cfg.Tick)
 	defer ticker.Stop()
@@ -110,7 +110,7 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 // are neither applied nor readable. Raft has no error for that.
 type unreadablePanic struct{ err error }
 
-// failIfUnreadable makes the node fail after a panic with unreadable. It must be deferred.
+// failIfUnreadable makes the node fail after an unreadablePanic. It must be deferred.
 func (n *Node) failIfUnreadable() {
 	switch r := recover().(type) {
 	case nil:

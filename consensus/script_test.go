@@ -237,7 +237,7 @@ func (s *script) describeMessage(m *raftpb.Message) string {
 	return ""
 }
 
-// describeState shows raft's state, and then those of election, ballot and tieBreaker.
+// describeState shows raft's state, and then those of earlyCampaign, campaignHold and tieBreaker.
 func describeState(c *core) string {
 	role := strings.ToLower(strings.TrimPrefix(c.role.String(), "State"))
 	if c.role == raft.StateFollower && c.leader != raft.None {
@@ -248,9 +248,9 @@ func describeState(c *core) string {
 		parts = append(parts, "campaign planned")
 	}
 	if c.campaignHold.isActive(c) {
-		parts = append(parts, fmt.Sprint("ballot open for ", c.campaignHold.candidate))
+		parts = append(parts, fmt.Sprint("hold for ", c.campaignHold.candidate))
 		if c.campaignHold.lacksMajority {
-			parts = append(parts, "doubtful")
+			parts = append(parts, "too few supporters")
 		}
 	}
 	if c.tieBreaker.yields(c) {

@@ -40,8 +40,8 @@ func (c *core) cannotStore(m *raftpb.Message) bool {
 	return m.GetType() == raftpb.MsgApp && c.stalled() >= HungAfter
 }
 
-// latencyMemory makes a slow commit count less over time. A commit of one second is
-// forgotten after this many seconds.
+// latencyMemory makes a slow commit count less over time: the remembered latency shrinks by one
+// second in each latencyMemory seconds.
 const latencyMemory = 30
 
 // slowDiskDetector transfers leadership if other voters have provably faster disks. A node

@@ -153,8 +153,8 @@ func TestSlowElections(t *testing.T) {
 	}
 }
 
-// TestBallotEnds checks that no node waits for an election that can't succeed.
-func TestBallotEnds(t *testing.T) {
+// TestCampaignHoldEnds checks that no node waits for an election that can't succeed.
+func TestCampaignHoldEnds(t *testing.T) {
 	upToDate := func(m *raftpb.Message) {
 		m.Index = new(uint64(handLast))
 		m.LogTerm = new(uint64(handTerm))
@@ -170,7 +170,7 @@ func TestBallotEnds(t *testing.T) {
 			role := h.c.role
 			h.tick(3 * h.c.cfg.ElectionTicks)
 			if h.c.role != role {
-				t.Fatalf("%v became %v during the ballot", role, h.c.role)
+				t.Fatalf("%v became %v during the hold", role, h.c.role)
 			}
 			end(h)
 			h.tick(2 * h.c.cfg.ElectionTicks)

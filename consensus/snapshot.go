@@ -123,7 +123,7 @@ func (s *stagedSnapshot) close() {
 
 // checkpointer decides when to make a checkpoint, makes it durable on a separate
 // goroutine, and then compacts the log. Only the applier uses the fields other than
-// the channels and regular.
+// the channels and lastRegular.
 type checkpointer struct {
 	n         *Node
 	jobs      chan checkpointJob // one slot: one checkpoint at a time
@@ -153,9 +153,12 @@ func newCheckpointer(n *Node) *checkpointer {
 	return k
 }
 
-// longLogFactor is the size of a log, in units of Config.CheckpointBytes, above which a start
-// makes a regular checkpoint due. A start does not apply and count the entries that its
-// checkpoint covers. So the log of a node that is restarted often would never be compacted.
+// longLogFactor says when a log is too long: beyond this many times Config.CheckpointBytes. A node
+// that starts with such a log makes a regular checkpoint soon, which compacts it.
+//
+// The node counts only the entries that it applies, and after a start it skips those that its
+// checkpoint covers. So without this rule, the log of a node that is restarted often would never be
+// compacted.
 const longLogFactor = 3
 
 // updateOffset adapts offset to the current voters.

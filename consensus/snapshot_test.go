@@ -386,8 +386,8 @@ func TestOneCheckpointAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := prepareCluster(t, 1, 1, frequentCheckpoints)
 		h := c.hosts[1]
-		gate := make(chan struct{})
-		h.machine.resumeCheckpoint = gate
+		resume := make(chan struct{})
+		h.machine.resumeCheckpoint = resume
 		c.start(1)
 		for i := range 40 {
 			c.must(1, fmt.Sprint(i))
@@ -396,7 +396,7 @@ func TestOneCheckpointAtATime(t *testing.T) {
 			t.Errorf("the log was compacted to %d before a checkpoint was durable", base)
 		}
 		h.machine.with(func() { h.machine.resumeCheckpoint = nil })
-		close(gate)
+		close(resume)
 		c.must(1, "next")
 		poll.Until(t, "two checkpoints", func() bool { return h.log.state().base > 1 || c.propose(1, "more", patience) == nil })
 	})

@@ -13,8 +13,14 @@ type Status struct {
 	ID, Leader, Term uint64
 	// Role is "leader", "follower", "candidate" or "learner".
 	Role string
-	// Log indexes.
-	Applied, Commit, Last, Checkpoint uint64
+	// Applied is the index of the last applied entry.
+	Applied uint64
+	// Commit is the index of the last entry that this node knows to be committed.
+	Commit uint64
+	// Last is the index of the last entry in the log.
+	Last uint64
+	// Checkpoint is the index of the last entry in the durable checkpoint.
+	Checkpoint uint64
 	// LogSize is the log's size on disk in bytes, as of the last write.
 	LogSize int64
 	// Age is the result of Node.Age.
@@ -34,10 +40,11 @@ type MemberStatus struct {
 	ID        uint64
 	Voter     bool
 	Connected bool
-	// Match is the last index that is known to be stored on the member. Silent is
-	// the time since its last response, at most the time since the leader's
-	// election. Both are 0 unless this node leads.
-	Match  uint64
+	// Match is the last index that is known to be stored on the member. It is 0 unless this node
+	// leads.
+	Match uint64
+	// Silent is the time since the member's last response, at most the time since the leader's
+	// election. It is 0 unless this node leads.
 	Silent time.Duration
 }
 

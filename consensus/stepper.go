@@ -40,7 +40,13 @@ func OpenStepper(cfg Config, now func() time.Time) (*Stepper, error) {
 }
 
 // PendingSteps reports which steps have something to do.
-type PendingSteps struct{ Loop, Write, Apply, Read, Checkpoint bool }
+type PendingSteps struct {
+	Loop       bool // the loop has input; see Stepper.Loop
+	Write      bool // a write to the log can begin; see Stepper.BeginWrite
+	Apply      bool // the applier has a job; see Stepper.Apply
+	Read       bool // reads may be complete; see Stepper.Read
+	Checkpoint bool // a checkpoint waits to be written; see Stepper.Checkpoint
+}
 
 // PendingSteps returns the steps that have something to do. Every call to a method of Node
 // or Stepper may change them.
@@ -57,7 +63,7 @@ func (s *Stepper) PendingSteps() PendingSteps {
 	}
 }
 
-// Loop runs one iteration of the loop. It must be called when Work reports it, and
+// Loop runs one iteration of the loop. It must be called when PendingSteps reports it, and
 // at NextWake.
 func (s *Stepper) Loop() {
 	clearSignal(s.inbox.signal)
@@ -170,14 +176,14 @@ type ResourceUse struct {
 
 // ResourceUse returns the current amounts.
 func (s *Stepper) ResourceUse() ResourceUse {
-	h := ResourceUse{
+	use := ResourceUse{
 		Proposals: int(s.pendingProposals.Load()), Reads: int(s.pendingReads.Load()), ProposalBytes: s.pendingBytes.Load(),
 		ForwardedBytes: s.core.forwardedBytes, Writes: s.writes.len(), Applies: len(s.jobs) + s.applies.len(),
 	}
 	if s.core.role == raft.StateLeader {
-		h.Uncommitted = s.core.lastIndex - min(s.core.pending.commit.Load(), s.core.lastIndex)
+		use.Uncommitted = s.core.lastIndex - min(s.core.pending.commit.Load(), s.core.lastIndex)
 	}
-	return h
+	return use
 }
 
 // Leads returns the current term, and whether this node leads it.

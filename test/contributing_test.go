@@ -5,22 +5,27 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// TestWalk checks that each function of the walk through the source is in the file that it links to.
+// TestWalk checks the pages that link to functions: the walk through the source, and the list for
+// upgrading raft. Each function must be in the file that its link names.
 func TestWalk(t *testing.T) {
-	links := regexp.MustCompile("\\[`([^`]+)`\\]\\(([^)]+\\.go)\\)").FindAllStringSubmatch(readPage(t, "CONTRIBUTING.md"), -1)
-	if len(links) < 30 {
-		t.Errorf("CONTRIBUTING.md links to only %d functions", len(links))
-	}
-	for _, m := range links {
-		name, file := m[1], m[2]
-		if !slices.Contains(functionsIn(t, file), name) {
-			t.Errorf("CONTRIBUTING.md names %s, but %s has no such function", name, file)
+	functionLink := regexp.MustCompile("\\[`([^`]+)`\\]\\(([^)]+\\.go)\\)")
+	for _, page := range []string{"CONTRIBUTING.md", "consensus/UPGRADING-RAFT.md"} {
+		links := functionLink.FindAllStringSubmatch(readPage(t, page), -1)
+		if len(links) < 30 {
+			t.Errorf("%s links to only %d functions", page, len(links))
+		}
+		for _, m := range links {
+			name, file := m[1], path.Join(path.Dir(page), m[2])
+			if !slices.Contains(functionsIn(t, file), name) {
+				t.Errorf("%s names %s, but %s has no such function", page, name, file)
+			}
 		}
 	}
 }

@@ -59,11 +59,11 @@ type blockEditor struct {
 	window readAheadWindow
 
 	editing bool   // a block is being edited
-	rest    []byte // records of the block that are not yet copied to made
+	rest    []byte // records of the block that are not yet copied to output
 	nextKey []byte // key of the next block; nil if this is the last one
 	lastKey []byte // key of the last change
 	output  []byte // records that replace the block
-	split   int    // end of the first complete block in made; 0 if there is none yet
+	split   int    // end of the first complete block in output; 0 if there is none yet
 	removed int    // number of blocks removed from the bucket
 	bytes   int    // bytes put into bbolt
 	err     error  // first error; the changes must not be committed after it
@@ -127,7 +127,7 @@ func (e *blockEditor) setErr(err error) {
 	}
 }
 
-// copyBelow copies the records below key to made, or all of them if key is nil. It
+// copyBelow copies the records below key to output, or all of them if key is nil. It
 // skips the record of key itself.
 func (e *blockEditor) copyBelow(key []byte) {
 	for len(e.rest) > 0 {
@@ -161,7 +161,7 @@ func (e *blockEditor) add(k, v []byte) {
 	}
 }
 
-// put moves the first n bytes of made into bbolt, as a block.
+// put moves the first n bytes of output into bbolt, as a block.
 func (e *blockEditor) put(n int) {
 	block := e.kept.copy(e.output[:n])
 	e.output = e.output[:copy(e.output, e.output[n:])]

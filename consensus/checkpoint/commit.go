@@ -48,12 +48,12 @@ func (db *DB) Commit(m Meta, records func(put func(k, v []byte) error, del func(
 // commit does the work of Commit. final means that no other commit may follow.
 func (db *DB) commit(h *boltFile, m Meta, records func(put func(k, v []byte) error, del func(k []byte) error) error) (final bool, err error) {
 	began := time.Now()
-	g := &opCollector{db: db, h: h, meta: m}
-	if err = records(g.put, g.del); err == nil {
-		err = g.err
+	c := &opCollector{db: db, h: h, meta: m}
+	if err = records(c.put, c.del); err == nil {
+		err = c.err
 	}
-	if err == nil && g.redo != nil {
-		err = g.redo.finish()
+	if err == nil && c.redo != nil {
+		err = c.redo.finish()
 	}
 	db.fileMu.Lock()
 	defer db.fileMu.Unlock()
@@ -61,16 +61,16 @@ func (db *DB) commit(h *boltFile, m Meta, records func(put func(k, v []byte) err
 		err = db.checkHead(h)
 	}
 	if err != nil {
-		g.discard()
+		c.discard()
 		return false, db.reportDamage(h, err)
 	}
-	if g.redo == nil {
-		final, err = commitSmall(h.b, m, g.ops)
+	if c.redo == nil {
+		final, err = commitSmall(h.b, m, c.ops)
 	} else {
-		final, err = db.commitLarge(h.b, g.redo)
+		final, err = db.commitLarge(h.b, c.redo)
 	}
 	if err == nil {
-		db.partTime.Store(int64(time.Since(began)) / partsOf(g.total))
+		db.partTime.Store(int64(time.Since(began)) / partsOf(c.total))
 		h.headSum, err = h.readHead()
 	}
 	// Nothing more is written to a damaged file, but another one may replace it.

@@ -1,6 +1,7 @@
-// Package checkpoint (internal to doozer) stores the durable state of a node in one bbolt
-// file. The state is a set of records (key, value). The Raft index that it corresponds to is
-// stored in the same transaction.
+// Package checkpoint (internal to doozer) stores the durable state of a node in one bbolt file. A
+// checkpoint is what Raft calls a snapshot, but it is updated in place: each Commit writes only
+// what has changed. The state is a set of records (key, value). The Raft index that it corresponds
+// to is stored in the same transaction.
 //
 // An Export reads a state as a stream, for another node or a backup, and a Reader decodes
 // it. A Stage is built from such a stream beside the DB, and then replaces its file.
@@ -68,6 +69,6 @@
 //
 // bbolt has no checksums on its data pages, and panics or faults on damaged ones. Every
 // read and commit turns that into a *CorruptError. The records have their own hashes,
-// which all reads verify after a call to Watch. Scrub reads the file for no other purpose.
+// which all reads verify after a call to SetDamageHooks. Scrub reads the file for no other purpose.
 // A file in which damage was found is neither read nor changed again. Install replaces it.
 package checkpoint

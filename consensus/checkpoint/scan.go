@@ -8,7 +8,7 @@ import (
 )
 
 // scanner reads the records of a transaction in order, and checks them. Only its own steps
-// run in guard, so a panic in the caller is not reported as damage.
+// run in catchDamage, so a panic in the caller is not reported as damage.
 type scanner struct {
 	db      *DB
 	h       *boltFile

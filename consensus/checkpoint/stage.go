@@ -150,7 +150,7 @@ func (s *Stage) commit() error {
 	return nil
 }
 
-// Load is like DB.Load for a committed stage, but does not use the Checker of Watch.
+// Load is like DB.Load for a committed stage, but does not use the Checker of DamageHooks.
 func (s *Stage) Load(fn func(k, v []byte) error) error {
 	s.db.mu.Lock()
 	closed := s.db.closed

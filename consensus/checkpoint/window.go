@@ -18,8 +18,8 @@ const (
 	maxWindow = 1 << 20
 )
 
-// readAheadWindow is the part of the file that a reader has last requested from the disk. It doubles
-// while the reader goes through the file in order.
+// readAheadWindow is the part of the file that a reader has last requested from the disk. It
+// doubles while the reader goes through the file in order.
 type readAheadWindow struct {
 	minSize  int64 // size after a jump
 	size     int64

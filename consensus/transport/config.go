@@ -67,9 +67,9 @@ type Config struct {
 	Epoch func() uint64
 	// Level is the newest level that the node supports, for each Hello.
 	Level uint32
-	// RunHistory returns the record of earlier runs in the node's data directory, for
-	// each Hello, Welcome and Refusal. A nil function means that peers don't
-	// receive it.
+	// RunHistory returns the record of earlier runs in the node's data directory. A run is one
+	// start of the node. The record goes into each Hello, Welcome and Refusal. A nil function means
+	// that peers don't receive it.
 	RunHistory func() *peerpb.Past
 	// Authorize checks the Hello of a caller. Its From is a known peer, and its To
 	// is this node. by is the result of the caller's authentication. If Authorize
@@ -80,11 +80,11 @@ type Config struct {
 	Authorize func(h *peerpb.Hello, by credentials.AuthInfo) error
 	// AdmitUnknown checks a Hello whose From is not a peer. To admit the caller, it
 	// calls SetPeer and returns nil; Authorize is called next. An error has the
-	// same effect as an error of Authorize. If Unknown is nil, the caller tries
+	// same effect as an error of Authorize. If AdmitUnknown is nil, the caller tries
 	// again, since SetPeer may add it later.
 	AdmitUnknown func(h *peerpb.Hello, by credentials.AuthInfo) error
 	// OnPeerMoved is called when an authorized peer connects and reports an address that
-	// differs from the one this node has for it. Moved may call SetPeer.
+	// differs from the one this node has for it. OnPeerMoved may call SetPeer.
 	OnPeerMoved func(id uint64, addr string)
 
 	Handler Handler // required

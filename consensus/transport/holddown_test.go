@@ -172,7 +172,7 @@ func TestWantedRoutes(t *testing.T) {
 }
 
 // link.run dials the direct route itself, unless it uses a tunnel.
-func TestDirectScoutOnlyLeavesTunnels(t *testing.T) {
+func TestDirectRouteFinderOnlyLeavesTunnels(t *testing.T) {
 	silent := &peerSession{unanswered: silentPings}
 	for s, want := range map[*peerSession]int{nil: 0, {}: 0, silent: 0, {via: route{2}}: 1} {
 		if got := (&link{session: s}).wantedDirect(); len(got) != want {

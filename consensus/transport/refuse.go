@@ -12,9 +12,10 @@ import (
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
-// MissingRunError is a run of a peer that this node has seen but that is missing in
-// the peer's data directory. If the error of Config.Authorize wraps it, the peer
-// receives the run and can check that its directory lacks it.
+// MissingRunError names a run of a peer, that is, one start of its process. This node has seen the
+// run, but the peer's data directory has no record of it, so that directory must be an older copy.
+// If the error of Config.Authorize wraps it, the peer receives the run and can check that its
+// directory lacks it.
 type MissingRunError struct{ Number, ID uint64 }
 
 func (r *MissingRunError) Error() string {

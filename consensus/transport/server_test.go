@@ -255,7 +255,7 @@ func TestConnectionLimit(t *testing.T) {
 		}
 		synctest.Wait() // the listener closes the connection first
 		if surplus.Load() != 2 {
-			t.Error("Surplus was not called for the third connection")
+			t.Error("OnConnLimit was not called for the third connection")
 		}
 		_ = s.CloseSend()
 		if _, err := s.Recv(); err != io.EOF {

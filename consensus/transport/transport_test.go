@@ -138,7 +138,7 @@ func TestRefusedHello(t *testing.T) {
 		defer r1.mu.Unlock()
 		for _, e := range r1.conns {
 			if strings.HasPrefix(e, "no") || strings.HasPrefix(e, "up") {
-				t.Errorf("ErrLater led to %q", e)
+				t.Errorf("ErrTryAgain led to %q", e)
 			}
 		}
 	})
@@ -420,7 +420,7 @@ func TestHalfOpen(t *testing.T) {
 		began := time.Now()
 		close(w.frozen)
 		ns[0].waitConn(t, "down 2")
-		t.Logf("down %v after the wire froze", time.Since(began).Round(time.Millisecond))
+		t.Logf("down %v after the network froze", time.Since(began).Round(time.Millisecond))
 		if e := ns[0].events(); slices.Contains(e, "refused 2") {
 			t.Errorf("connections %q", e)
 		}

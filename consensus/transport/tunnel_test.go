@@ -154,7 +154,7 @@ func TestRemovalEndsTunnels(t *testing.T) {
 	})
 }
 
-func TestDetoursBeginWithDirectLinks(t *testing.T) {
+func TestRelayedRoutesBeginWithDirectLinks(t *testing.T) {
 	tr := &Transport{c: Config{ID: 1}}
 	tr.links.Store(&map[uint64]*link{
 		2: {session: &peerSession{routes: routeTable{5: {4}}}},
@@ -163,11 +163,11 @@ func TestDetoursBeginWithDirectLinks(t *testing.T) {
 		5: {},
 	})
 	if got, want := tr.relayedRoutes(5), []route{{2, 4}}; !slices.EqualFunc(got, want, slices.Equal) {
-		t.Errorf("detours = %v, want %v", got, want)
+		t.Errorf("relayedRoutes = %v, want %v", got, want)
 	}
 }
 
-func TestOnlyDetoursAreWarnings(t *testing.T) {
+func TestOnlyRelayedRoutesAreWarnings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log output.Buffer
 		nodes(t, 3, func(c *Config) {

@@ -388,16 +388,16 @@ func TestTheVouchingHeaderIsDamagedToo(t *testing.T) {
 	}
 }
 
-// Torn describes what Open cleared.
+// TornTail describes what Open cleared.
 func TestTorn(t *testing.T) {
 	b := build(t, 1400)
 	name := b.files[len(b.files)-1]
 	l := open(t, small(replaced(t, b.fs, name, func(d []byte) []byte { clear(d[b.tail[0]+512 : b.tail[0]+1024]); return d })))
 	want := wal.TornTail{Segment: filepath.Base(name), Offset: b.tail[0], Bytes: b.tail[1] - b.tail[0]}
 	if got := l.TornTail(); got == nil || *got != want {
-		t.Errorf("Torn is %+v, want %+v", got, want)
+		t.Errorf("TornTail is %+v, want %+v", got, want)
 	}
 	if l := open(t, small(b.fs)); l.TornTail() != nil {
-		t.Errorf("Torn is %+v for an intact log", l.TornTail())
+		t.Errorf("TornTail is %+v for an intact log", l.TornTail())
 	}
 }

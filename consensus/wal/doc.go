@@ -78,7 +78,7 @@
 // These are damage too: a file whose length differs from that in its header, a
 // missing or misplaced segment, older segments that are missing although no batch
 // records their removal, and records that contradict each other. Open clears a torn
-// tail and syncs the file before anything is appended; Torn describes what it
+// tail and syncs the file before anything is appended; TornTail describes what it
 // cleared. For damage that it can't repair, it returns a *CorruptError with segment
 // and offset, and leaves the segments unchanged.
 //

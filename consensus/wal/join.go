@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Join combines the remains of several logs of one cluster. It returns the entries from
+// Join combines the intact parts of several logs of one cluster. It returns the entries from
 // a checkpoint to the newest entry that can be reached from there, in the order of
 // Position.Compare. They are a part of the log that the leader of that entry had.
 //

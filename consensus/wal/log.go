@@ -35,7 +35,7 @@ type Options struct {
 	NewestSegment uint64
 	// OnSegment, if set, is called with the sequence number of a new segment, when
 	// the segment is durable and still empty. It saves the number outside the log,
-	// for Newest. An error is final. Open does not call it; see Log.NewestSegment.
+	// for NewestSegment. An error is final. Open does not call it; see Log.NewestSegment.
 	OnSegment func(seq uint64) error
 	// Checkpoint, if set, lets Open repair damage in entries that a checkpoint
 	// covers. Open calls it only if it finds damage. It returns the last entry of the

@@ -201,7 +201,7 @@ func (im *image) try(t *testing.T, c *mutations, what, file string, b []byte) {
 		torn := l.TornTail()
 		if torn == nil && !zero(b[im.firstChange(file, b):]) || torn != nil &&
 			(torn.Segment != filepath.Base(file) || torn.Offset < im.tail[0] || torn.Offset+torn.Bytes > int64(len(b))) {
-			fail("cut off, but Torn returns %+v", torn)
+			fail("cut off, but TornTail returns %+v", torn)
 		}
 	}
 	// The log must accept another entry and have the same content when it is opened

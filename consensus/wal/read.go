@@ -62,7 +62,7 @@ func (l *Log) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 	return entries, nil
 }
 
-// entryLocation is a ref with its segment.
+// entryLocation is an entryRef with its segment.
 type entryLocation struct {
 	entryRef
 	seg *segment

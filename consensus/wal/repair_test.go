@@ -50,7 +50,7 @@ type damageKind struct {
 	do   func(b []byte, x [2]int64) []byte
 }
 
-func harms() []damageKind {
+func damageKinds() []damageKind {
 	return []damageKind{
 		{"bit in the batch header", false, func(b []byte, x [2]int64) []byte { b[x[0]+9] ^= 2; return b }},
 		{"bit in the first record", false, func(b []byte, x [2]int64) []byte { b[x[0]+wal.BatchHeaderLen+3] ^= 1; return b }},
@@ -127,7 +127,7 @@ func TestDamageThatACheckpointCovers(t *testing.T) {
 	f, m := sealedLog(t)
 	for s, name := range f.names() {
 		for b, x := range wal.Batches(f[name])[:3] {
-			for _, h := range harms() {
+			for _, h := range damageKinds() {
 				t.Run(fmt.Sprintf("segment %d, batch %d, %s", s, b, h.name), func(t *testing.T) {
 					damaged := f.with(h, name, x)
 					lost := uint64(3*s + b + 1) // the last damaged entry
@@ -159,7 +159,7 @@ func TestDamageThatACheckpointCovers(t *testing.T) {
 func TestDamageInTheLastBatchIsNeverRepaired(t *testing.T) {
 	f, m := sealedLog(t)
 	name := f.names()[2]
-	for _, h := range harms()[:3] {
+	for _, h := range damageKinds()[:3] {
 		refused(t, covered(nil, m, 9), f.with(h, name, wal.Batches(f[name])[3]))
 	}
 }
@@ -167,7 +167,7 @@ func TestDamageInTheLastBatchIsNeverRepaired(t *testing.T) {
 func TestRefusedRepairGivesItsReason(t *testing.T) {
 	f, m := sealedLog(t)
 	name := f.names()[1]
-	damaged := f.with(harms()[1], name, wal.Batches(f[name])[0])
+	damaged := f.with(damageKinds()[1], name, wal.Batches(f[name])[0])
 	const want = "it can't be repaired: the log is intact only after entry 4, and the checkpoint ends at 2"
 	if _, err := wal.Open(covered(damaged.fs(), m, 2)); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want an error with %q", err, want)
@@ -244,7 +244,7 @@ func TestNoRepairWithoutAGoodCheckpoint(t *testing.T) {
 	f, _ := sealedLog(t)
 	o := small(nil)
 	o.Checkpoint = func() (wal.Position, error) { return wal.Position{Index: 9, Term: 9}, errors.New("damaged too") }
-	refused(t, o, f.with(harms()[0], f.names()[0], [2]int64{512, 1536}))
+	refused(t, o, f.with(damageKinds()[0], f.names()[0], [2]int64{512, 1536}))
 }
 
 // After a crash during the installation of a snapshot, the checkpoint is newer than the
@@ -257,7 +257,7 @@ func TestRepairOfALogThatASnapshotReplaces(t *testing.T) {
 	}
 	f := filesOf(t, fs)
 	name := f.names()[0]
-	damaged := f.with(harms()[1], name, wal.Batches(f[name])[1])
+	damaged := f.with(damageKinds()[1], name, wal.Batches(f[name])[1])
 	for _, want := range []*model{
 		{base: 3, baseTerm: 2, hs: hard(3, 2, 3)},
 		{base: 9, baseTerm: 4, hs: hard(4, 0, 9)},
@@ -291,7 +291,7 @@ func TestDataIsNeverTakenForABatch(t *testing.T) {
 			wal.Unsalt(f[name])
 		}
 		m := &model{base: 2, baseTerm: 5}
-		for _, h := range harms()[:2] {
+		for _, h := range damageKinds()[:2] {
 			refused(t, covered(nil, m, 2), f.with(h, name, wal.Batches(f[name])[1]))
 		}
 	}
@@ -304,8 +304,8 @@ func TestRepairOfAnOlderVersionsLog(t *testing.T) {
 		wal.Unsalt(b)
 	}
 	first := [2]int64{512, 1536}
-	same(t, open(t, covered(f.with(harms()[1], f.names()[2], first).fs(), m, 9)), m.from(9))
-	same(t, open(t, covered(f.with(harms()[0], f.names()[1], first).fs(), m, 9)), m.from(9))
+	same(t, open(t, covered(f.with(damageKinds()[1], f.names()[2], first).fs(), m, 9)), m.from(9))
+	same(t, open(t, covered(f.with(damageKinds()[0], f.names()[1], first).fs(), m, 9)), m.from(9))
 }
 
 // The power fails after each operation of a repair.
@@ -313,7 +313,7 @@ func TestCrashDuringARepair(t *testing.T) {
 	f, m := sealedLog(t)
 	rng := rand.New(rand.NewPCG(1, 2))
 	for _, name := range f.names() {
-		damaged := f.with(harms()[0], name, [2]int64{512, 1536})
+		damaged := f.with(damageKinds()[0], name, [2]int64{512, 1536})
 		for n, done := 0, false; !done; n++ {
 			fs := damaged.fs()
 			fs.SetFault(faultfs.CutAfter(n))
@@ -401,7 +401,7 @@ func harmed(rng *rand.Rand, f files) files {
 	for range 1 + rng.IntN(3) {
 		name := names[rng.IntN(len(names))]
 		batches := wal.Batches(f[name])
-		choice := harms()
+		choice := damageKinds()
 		switch {
 		case name != names[len(names)-1]:
 		case spareLast:

@@ -17,7 +17,8 @@ type replayer struct {
 	dirtyEnd int64
 }
 
-// batchStatus describes the data at the position of the next batch.
+// batchStatus describes the data at the position of the next batch: it is a valid batch, or there
+// is a reason why not.
 type batchStatus string
 
 const (
@@ -140,7 +141,7 @@ func (r *replayer) checkSequence(previous, s *segment, h segmentHeader) error {
 }
 
 // readBatch reads the batch at s.end, which must have sequence number seq. payload
-// is valid until the next read. If the verdict is badPayload, payload is the whole
+// is valid until the next read. If the status is badPayload, payload is the whole
 // batch.
 func readBatch(w *segmentReader, s *segment, seq uint64) (h batchHeader, payload []byte, v batchStatus, err error) {
 	sector, err := w.load(s.end, sectorSize)
@@ -227,13 +228,13 @@ func (r *replayer) apply(s *segment, payload []byte) error {
 type badBatch struct {
 	want   uint64 // sequence number of the batch that belongs there
 	status batchStatus
-	header batchHeader // valid unless the verdict is blank or badHeader
-	batch  []byte      // the whole batch if the verdict is badPayload
+	header batchHeader // valid unless the status is blank or badHeader
+	batch  []byte      // the whole batch if the status is badPayload
 }
 
-// classifyTail classifies the data from the flaw at w.s.end on. It returns 0 for the end of the
-// log, the end of the torn tail of a write that was never synced, or a *CorruptError.
-// doc.go explains the rules. last means that the log has no later segment.
+// classifyTail classifies the data from the bad batch at w.s.end on. It returns 0 for the end of
+// the log, the end of the torn tail of a write that was never synced, or a *CorruptError. doc.go
+// explains the rules. last means that the log has no later segment.
 func classifyTail(w *segmentReader, f badBatch, last bool) (dirtyEnd int64, err error) {
 	s := w.s
 	v := f.status

@@ -57,9 +57,9 @@ func Salvage(o Options, after uint64) (*SalvagedLog, error) {
 
 func isDamage(err error) bool { return errors.As(err, new(*CorruptError)) }
 
-// readSegment adds the intact batches of a segment. whole means that the segment has no
+// readSegment adds the intact batches of a segment. hasLast means that the segment has no
 // synced batch after the last intact one of the log.
-func (sl *SalvagedLog) readSegment(o *Options, name string, last bool) (whole bool, err error) {
+func (sl *SalvagedLog) readSegment(o *Options, name string, last bool) (hasLast bool, err error) {
 	f, err := o.FS.Open(filepath.Join(o.Dir, name))
 	if err != nil {
 		return false, fmt.Errorf("wal: open %s: %w", name, err)

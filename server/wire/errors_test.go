@@ -100,8 +100,8 @@ var consensusErrors = map[string]struct {
 	"ErrBadChange":      {consensus.ErrBadChange, 0},      // same
 	"ErrInvalidMessage": {consensus.ErrInvalidMessage, 0}, // sent to peers
 	"ErrInconsistent":   {consensus.ErrInconsistent, 0},   // from Open
-	"ErrLostEntries":    {consensus.ErrMissingEntries, 0}, // stops the node
-	"ErrOtherHistory":   {consensus.ErrLogsDiverged, 0},   // same
+	"ErrMissingEntries": {consensus.ErrMissingEntries, 0}, // stops the node
+	"ErrLogsDiverged":   {consensus.ErrLogsDiverged, 0},   // same
 	"ErrNewerFormat":    {consensus.ErrNewerFormat, 0},    // same
 }
 

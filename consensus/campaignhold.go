@@ -9,7 +9,7 @@ import (
 )
 
 // campaignHoldTimeouts allows the disks of other voters to be this many election timeouts
-// slower than this node's. It is a guess. A ballot lasts that long only if a
+// slower than this node's. It is a guess. A campaignHold lasts that long only if a
 // message is lost unnoticed, or if a node hangs in the middle of an election.
 const campaignHoldTimeouts = 8
 
@@ -21,13 +21,13 @@ const slowestVote = 30 * time.Second
 // takes two syncs in a row: the candidate's, and then the voters'. On slow disks, a
 // timeout would start the next election before any could end.
 //
-// So a node opens a ballot when it votes, and neither starts nor supports another
-// campaign while that is open.
+// So a node begins a hold when it votes, for itself or for another node. While the hold is active,
+// the node neither starts nor supports another campaign.
 //
 // A candidate waits while its supporters are a majority. These are the nodes that have just
 // granted their pre-votes, and have not rejected it, campaigned or disconnected since. If
 // they are too few, other nodes may still vote for it, and get as much time as its own sync
-// took. So on fast disks, a split vote is repeated as quickly as without a ballot.
+// took. So on fast disks, a split vote is repeated as quickly as without a hold.
 //
 // A candidate with a fast disk can't know that it needs a slow one. If a vote arrives after it has
 // given up, it waits longer in its next campaigns: by twice the time that this vote took.
@@ -37,13 +37,13 @@ const slowestVote = 30 * time.Second
 //
 // A voter waits until its candidate campaigns again or disconnects.
 //
-// A ballot only delays campaigns, so safety doesn't depend on it. Owned by the core.
+// A hold only delays campaigns, so safety doesn't depend on it. Owned by the core.
 type campaignHold struct {
-	// term is the last term that had a ballot or a leader.
+	// term is the last term that had a hold or a leader.
 	term uint64
 	// candidate is the node that this one has voted for.
 	candidate uint64
-	// began is the time of the vote, or zero once the ballot is closed.
+	// began is the time of the vote, or zero once the hold has ended.
 	began time.Time
 	// syncTime is the time spent so far on storing the vote.
 	syncTime time.Duration
@@ -55,11 +55,11 @@ type campaignHold struct {
 	votes []uint64
 	// lateVote is the longest time that a late vote has taken since the last leader, or 0.
 	lateVote time.Duration
-	// extension is the extra time of this ballot. It is fixed, so a late vote can't reopen it.
+	// extension is the extra time of this hold. It is fixed, so a late vote can't revive the hold.
 	extension time.Duration
 }
 
-// observe opens or closes the ballot. st is raft's new state, and c still has the old one.
+// observe begins or ends the hold. st is raft's new state, and c still has the old one.
 func (h *campaignHold) observe(c *core, st *raft.BasicStatus) {
 	term, vote := st.HardState.GetTerm(), st.HardState.GetVote()
 	switch {
@@ -84,8 +84,8 @@ func (h *campaignHold) observe(c *core, st *raft.BasicStatus) {
 	}
 }
 
-// sendFirstHeartbeats sends heartbeats for the winner of a slow election. It steps down unless a
-// majority responds within an election timeout. Responses to its first entry wait for the
+// sendFirstHeartbeats sends heartbeats for the winner of a slow election. The winner steps down
+// unless a majority responds within an election timeout. Responses to its first entry wait for the
 // disks, and raft's first heartbeat would leave too little time for a long round trip.
 func (c *core) sendFirstHeartbeats(term uint64) {
 	for _, id := range memberIDs(c.storage.confState()) {
@@ -117,7 +117,7 @@ func (h *campaignHold) isActive(c *core) bool {
 
 func (h *campaignHold) end() { h.began = time.Time{} }
 
-// withdraw records that a peer no longer takes part in the ballot.
+// withdraw records that a peer no longer takes part in the election.
 func (h *campaignHold) withdraw(c *core, peer uint64) {
 	if !h.isActive(c) {
 		return
@@ -130,7 +130,7 @@ func (h *campaignHold) withdraw(c *core, peer uint64) {
 	}
 }
 
-// recordSent must see each message that raft sends at once.
+// recordSent must be called for each message that goes to a peer without waiting for the disk.
 func (h *campaignHold) recordSent(m *raftpb.Message) {
 	if m.GetType() == raftpb.MsgPreVote {
 		h.supporters = nil
@@ -156,7 +156,7 @@ func (h *campaignHold) receive(c *core, m *raftpb.Message) {
 	}
 }
 
-// recordVote records a response to this node's request for votes in the ballot's term.
+// recordVote records a response to this node's request for votes in the term of the hold.
 func (h *campaignHold) recordVote(c *core, m *raftpb.Message) {
 	hasExpired := !h.began.IsZero() && !h.isActive(c)
 	if hasExpired {
@@ -229,12 +229,13 @@ func (t *commitTimer) recordCommit(now time.Time, index uint64) {
 type tieBreaker struct {
 	// index and logTerm describe the end of the log in this node's latest request.
 	index, logTerm uint64
-	// term is the last term in which this node yielded, and since and until limit that time.
-	term         uint64
+	// term is the last term in which this node yielded.
+	term uint64
+	// since and until are the start and the end of the time in which it yields.
 	since, until time.Time
 }
 
-// recordSent must see each message that raft sends at once.
+// recordSent must be called for each message that goes to a peer without waiting for the disk.
 func (t *tieBreaker) recordSent(m *raftpb.Message) {
 	if m.GetType() == raftpb.MsgPreVote {
 		t.index, t.logTerm = m.GetIndex(), m.GetLogTerm()

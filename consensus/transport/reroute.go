@@ -10,9 +10,9 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
-// A scout opens a session on a better route, and offers it to link.run. A link has one
-// scout for the direct route and one for detours, because a dial on a broken link takes
-// seconds to fail.
+// A route finder is a goroutine that runs link.findRoutes. It opens a session on a better route,
+// and offers it to link.run. A link has one finder for the direct route and one for routes through
+// relays, because a dial on a broken link takes seconds to fail.
 
 // wantedDirect returns the direct route if it is wanted in place of a tunnel. Without a
 // session, link.run dials that route itself.
@@ -23,7 +23,7 @@ func (l *link) wantedDirect() []route {
 	return l.wanted([]route{nil})
 }
 
-// wantedRelayed returns the detours that are wanted.
+// wantedRelayed returns the routes through relays that are wanted.
 func (l *link) wantedRelayed() []route { return l.wanted(l.t.relayedRoutes(l.id)) }
 
 // wanted selects the routes that the link would change to, in the order to try
@@ -91,7 +91,7 @@ func (l *link) offer(via route, wanted func() []route) {
 	}
 }
 
-// awaitOffer returns a context that is done when a scout has offered a session that is
+// awaitOffer returns a context that is done when a route finder has offered a session that is
 // still wanted. stop ends the wait, and returns that session or nil.
 func (l *link) awaitOffer() (ctx context.Context, stop func() *peerSession) {
 	ctx, cancel := context.WithCancel(l.ctx)

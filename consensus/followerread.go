@@ -19,10 +19,10 @@ import (
 // A later leader needs the vote of one of these nodes. So none was elected before the read
 // began, and I includes every write that was acknowledged by then.
 //
-// The reader can collect the same facts itself. It sends its request to the leader and, at the
-// same time, to the other voters. Each node that is in the reader's term responds at once, and
-// so becomes a witness of fact 2. The leader adds I. The reader is a witness too, so a follower
-// among three voters asks only the leader.
+// The reader can collect the same facts itself. It sends its request to the leader and, at the same
+// time, to the other voters. Each node that is in the reader's term responds at once. Such a
+// response is a term ack, and the term acks of a majority prove fact 2. The leader adds I to its
+// own. The reader counts itself too, so a follower among three voters asks only the leader.
 //
 // The proof needs no clock, and holds in these cases too:
 //
@@ -31,25 +31,25 @@ import (
 //     state, both sets need a majority. A learner is never counted, but may be the reader.
 //   - A node restarts. A vote is sent only when its term is on disk, so a node in term T has never
 //     voted in a later one. A node that has lost its disk returns under another id. A leader that
-//     has restarted or stepped down is a plain witness, and gives no index.
+//     has restarted or stepped down sends a term ack without an index.
 //   - A message is delayed, repeated or relayed. A response names its request, which was made after
-//     the read began, and whose context no process uses again. Each request has its own witnesses,
-//     and counts a node once. A relay only copies bytes, so the sender is authentic.
+//     the read began, and whose context no process uses again. Each request collects its own term
+//     acks, and counts a node once. A relay only copies bytes, so the sender is authentic.
 //
-// Witnesses may be lacking, so the leader also makes raft's round unless the request waives it.
-// The first proof to arrive counts. A reader waives the round once witnesses have confirmed a
-// read, and until it has to repeat a request. That costs time only if the way to the witnesses is
-// longer than the detour through the leader.
+// Too few term acks may arrive, so the leader also makes raft's round, unless the request tells it
+// to skip that. The first proof to arrive counts. A reader asks to skip the round once term acks
+// have confirmed a read, and until it has to repeat a request. That costs time only if the way to
+// the other voters is longer than the detour through the leader.
 //
 // The messages use fields that raft leaves empty:
 //
 //	MsgReadIndex      LogTerm  the reader's term
 //	                  Context  the reader's voters
-//	                  Reject   the reader waives the round
-//	MsgReadIndexResp  Reject   the sender is only a witness; raft must not see the message
+//	                  Reject   the leader may skip raft's round
+//	MsgReadIndexResp  Reject   the message is a term ack, which raft must not see
 //	                  Index    I, or 0 if the sender doesn't lead
 
-// readRequest is one request for a read index, with the responses of its witnesses.
+// readRequest is one request for a read index, with the term acks that it has received.
 type readRequest struct {
 	number  uint64
 	members *membership // those that the request names
@@ -78,7 +78,7 @@ func (q *readQueue) askForTermAcks(c *core, r readRequest) {
 	}
 }
 
-// receiveReadRequest responds to m as a witness, with raft's round, or in both ways. A request
+// receiveReadRequest responds to m with a term ack, with raft's round, or in both ways. A request
 // that gets no response is repeated by its sender.
 func (c *core) receiveReadRequest(m *raftpb.Message) {
 	sameTerm := m.GetLogTerm() == c.term
@@ -108,12 +108,12 @@ func (c *core) sendTermAck(request *raftpb.Message, index uint64) {
 	})
 }
 
-// isTermAck reports whether m is the response of a witness.
+// isTermAck reports whether m is a term ack.
 func isTermAck(m *raftpb.Message) bool {
 	return m.GetType() == raftpb.MsgReadIndexResp && m.GetReject()
 }
 
-// receiveTermAck records the response of a witness, and confirms the reads if it completes the proof.
+// receiveTermAck records a term ack, and confirms the reads if it completes the proof.
 func (q *readQueue) receiveTermAck(c *core, m *raftpb.Message) {
 	batch, r := q.find(m.GetEntries()[0].GetData())
 	if r == nil {
@@ -121,8 +121,8 @@ func (q *readQueue) receiveTermAck(c *core, m *raftpb.Message) {
 	}
 	r.ackedBy = append(r.ackedBy, m.GetFrom())
 	r.index = max(r.index, m.GetIndex())
-	isWitness := func(id uint64) bool { return id == c.cfg.ID || slices.Contains(r.ackedBy, id) }
-	if r.index != 0 && r.members.isMajority(isWitness) {
+	hasAcked := func(id uint64) bool { return id == c.cfg.ID || slices.Contains(r.ackedBy, id) }
+	if r.index != 0 && r.members.isMajority(hasAcked) {
 		q.skipsLeaderRound = true
 		q.confirmBatch(c, batch, r.index)
 	}

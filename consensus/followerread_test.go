@@ -155,7 +155,7 @@ func TestEncodeVoters(t *testing.T) {
 	}
 }
 
-// TestResponsesToReadRequests checks who is a witness, who gives an index, and when raft makes
+// TestResponsesToReadRequests checks who sends a term ack, who gives an index, and when raft makes
 // its round.
 func TestResponsesToReadRequests(t *testing.T) {
 	const led, commit, none = handTerm + 1, handLast + 1, -1
