@@ -13,29 +13,29 @@ import (
 
 // damagedDisks kills as many nodes as the cluster can lose, and damages a file of each. When
 // they start again with the same flags, they must repair themselves and report it.
-func damagedDisks(x *runEnv) {
-	for _, n := range aMinority(x) {
-		oldID := x.idOf(n)
-		x.markDown(n)
+func damagedDisks(env *runEnv) {
+	for _, n := range aMinority(env) {
+		oldID := env.idOf(n)
+		env.markDown(n)
 		n.Kill()
-		what, err := x.damageFile(n)
-		x.noError(err)
-		x.addFault("damaged disk", func() {
+		what, err := env.damageFile(n)
+		env.noError(err)
+		env.addFault("damaged disk", func() {
 			n.Restart()
-			x.checkRepaired(n, oldID)
-		}, "%s of %s", what, x.label(n))
+			env.checkRepaired(n, oldID)
+		}, "%s of %s", what, env.label(n))
 	}
 }
 
 // damageFile damages a random file of a stopped node, so that the node can't start with it.
-func (x *runEnv) damageFile(n *testbed.Node) (what string, err error) {
+func (env *runEnv) damageFile(n *testbed.Node) (what string, err error) {
 	segments, err := filepath.Glob(filepath.Join(n.DataDir(), "log", "*.wal"))
 	if err != nil || len(segments) == 0 {
 		return "", fmt.Errorf("find the log of node %s: %q, %v", n.Name, segments, err)
 	}
-	path := []string{slices.Max(segments), filepath.Join(n.DataDir(), "state.db"), filepath.Join(n.DataDir(), "identity.json")}[x.rand.IntN(3)]
+	path := []string{slices.Max(segments), filepath.Join(n.DataDir(), "state.db"), filepath.Join(n.DataDir(), "identity.json")}[env.rand.IntN(3)]
 	name := filepath.Base(path)
-	if x.rand.IntN(2) == 0 {
+	if env.rand.IntN(2) == 0 {
 		return name + " cut short", os.Truncate(path, 100)
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
@@ -49,15 +49,15 @@ func (x *runEnv) damageFile(n *testbed.Node) (what string, err error) {
 
 // checkRepaired waits until a node votes in place of its damaged predecessor, and checks that
 // it reports the repair.
-func (x *runEnv) checkRepaired(n *testbed.Node, oldID string) {
-	x.await("node "+n.Name+" votes under a new id, and the old one is removed", func() bool {
-		named := slices.DeleteFunc(x.members(), func(m client.Member) bool { return m.Name != n.Name })
+func (env *runEnv) checkRepaired(n *testbed.Node, oldID string) {
+	env.await("node "+n.Name+" votes under a new id, and the old one is removed", func() bool {
+		named := slices.DeleteFunc(env.members(), func(m client.Member) bool { return m.Name != n.Name })
 		return len(named) == 1 && named[0].Voter && fmt.Sprint(named[0].ID) != oldID
 	})
 	var err error
-	warning := x.cluster.Status()[n.Name].Warning
+	warning := env.cluster.Status()[n.Name].Warning
 	if !strings.Contains(warning, "was repaired") {
 		err = fmt.Errorf("the status of node %s lacks its repair: %q", n.Name, warning)
 	}
-	x.addCheck("the node repairs itself", err, "node %s: %s", n.Name, warning)
+	env.addCheck("the node repairs itself", err, "node %s: %s", n.Name, warning)
 }

@@ -25,7 +25,7 @@ const (
 	largeValue = 1 << 20
 )
 
-// noOutageTime lets endure observe a cluster for several election timeouts.
+// noOutageTime lets expectNoOutage observe a cluster for several election timeouts.
 const noOutageTime = 5 * time.Second
 
 // defaultSizes gives the nodes a history and a log of the usual lengths, as the promises
@@ -38,24 +38,24 @@ func defaultSizes(s *clusterSettings) {
 // expectNoOutage injects a fault that may only slow the cluster down. It checks that every node
 // accepts values of the given size, and that there is no election.
 func expectNoOutage(fault step, size int) step {
-	return func(x *runEnv) {
-		clients := x.pinnedClients()
-		before := x.term()
-		fault(x)
+	return func(env *runEnv) {
+		clients := env.pinnedClients()
+		before := env.term()
+		fault(env)
 		var err error
 		for start := time.Now(); err == nil && time.Since(start) < noOutageTime; {
-			err = x.writeEverywhere(clients, size)
+			err = env.writeEverywhere(clients, size)
 		}
-		x.addCheck("every node serves", err, "no write of %d bytes failed: %s", size, x.currentFaults())
-		x.checkTerm(before)
+		env.addCheck("every node serves", err, "no write of %d bytes failed: %s", size, env.currentFaults())
+		env.checkTerm(before)
 	}
 }
 
 // term returns the highest term of any node.
-func (x *runEnv) term() uint64 {
+func (env *runEnv) term() uint64 {
 	var term uint64
-	x.await("a node reports its term", func() bool {
-		for _, s := range x.cluster.Status() {
+	env.await("a node reports its term", func() bool {
+		for _, s := range env.cluster.Status() {
 			term = max(term, s.Term)
 		}
 		return term > 0
@@ -64,29 +64,29 @@ func (x *runEnv) term() uint64 {
 }
 
 // checkTerm checks that there was no election after the given term.
-func (x *runEnv) checkTerm(want uint64) {
+func (env *runEnv) checkTerm(want uint64) {
 	var err error
-	if got := x.term(); got != want {
-		err = fmt.Errorf("the term went from %d to %d: %s", want, got, x.currentFaults())
+	if got := env.term(); got != want {
+		err = fmt.Errorf("the term went from %d to %d: %s", want, got, env.currentFaults())
 	}
-	x.addCheck("the leader stays", err, "the term is still %d", want)
+	env.addCheck("the leader stays", err, "the term is still %d", want)
 }
 
 // pinnedClients returns a client for each node that reaches no other node.
-func (x *runEnv) pinnedClients() map[string]*client.Client {
+func (env *runEnv) pinnedClients() map[string]*client.Client {
 	clients := map[string]*client.Client{}
-	for _, n := range x.cluster.Nodes() {
-		clients[n.Name] = x.cluster.ClientAt(n)
+	for _, n := range env.cluster.Nodes() {
+		clients[n.Name] = env.cluster.ClientAt(n)
 	}
 	return clients
 }
 
 // writeEverywhere writes size bytes through each node in turn, with the default timeout.
-func (x *runEnv) writeEverywhere(clients map[string]*client.Client, size int) error {
+func (env *runEnv) writeEverywhere(clients map[string]*client.Client, size int) error {
 	value := make([]byte, size)
-	for _, n := range x.cluster.Nodes() {
-		if _, err := clients[n.Name].Set(x.ctx, "/everywhere", value); err != nil {
-			return fmt.Errorf("write %d bytes at node %s (%s): %w", size, n.Name, x.currentFaults(), err)
+	for _, n := range env.cluster.Nodes() {
+		if _, err := clients[n.Name].Set(env.ctx, "/everywhere", value); err != nil {
+			return fmt.Errorf("write %d bytes at node %s (%s): %w", size, n.Name, env.currentFaults(), err)
 		}
 	}
 	return nil
@@ -94,30 +94,30 @@ func (x *runEnv) writeEverywhere(clients map[string]*client.Client, size int) er
 
 // thinLinks limits all links of the selected nodes to lowestRate.
 func thinLinks(w selector) step {
-	return func(x *runEnv) {
-		for _, n := range w(x) {
-			for _, o := range x.cluster.Others(n) {
-				x.cluster.Link(n, o).Limit(proxy.Both, lowestRate)
-				x.cluster.Link(o, n).Limit(proxy.Both, lowestRate)
+	return func(env *runEnv) {
+		for _, n := range w(env) {
+			for _, o := range env.cluster.Others(n) {
+				env.cluster.Link(n, o).Limit(proxy.Both, lowestRate)
+				env.cluster.Link(o, n).Limit(proxy.Both, lowestRate)
 			}
-			x.addFault("rate", x.cluster.Heal, "links of %s limited to %d Mbit/s", x.label(n), lowestRate/1_000_000)
+			env.addFault("rate", env.cluster.Heal, "links of %s limited to %d Mbit/s", env.label(n), lowestRate/1_000_000)
 		}
 	}
 }
 
 // cutEachLink cuts one link after another, and checks that every node accepts writes.
-func cutEachLink(x *runEnv) {
-	clients := x.pinnedClients()
-	nodes := x.cluster.Nodes()
+func cutEachLink(env *runEnv) {
+	clients := env.pinnedClients()
+	nodes := env.cluster.Nodes()
 	for i, a := range nodes {
 		for _, b := range nodes[:i] {
-			x.leader()
-			x.cluster.Cut(a, b)
-			x.addFault("cut", x.cluster.Heal, "%s and %s apart", x.label(a), x.label(b))
-			err := x.writeEverywhere(clients, smallValue)
-			x.addCheck("every node serves", err, "no write failed: %s", x.currentFaults())
-			x.wait(x.hold)
-			x.heal()
+			env.leader()
+			env.cluster.Cut(a, b)
+			env.addFault("cut", env.cluster.Heal, "%s and %s apart", env.label(a), env.label(b))
+			err := env.writeEverywhere(clients, smallValue)
+			env.addCheck("every node serves", err, "no write failed: %s", env.currentFaults())
+			env.wait(env.hold)
+			env.heal()
 		}
 	}
 }
@@ -125,29 +125,29 @@ func cutEachLink(x *runEnv) {
 // hangSyncs makes the syncs of the selected nodes hang, and waits until one of them warns.
 func hangSyncs(w selector) step {
 	disk := badDisk{kind: "hung fsync", fault: strace.SlowSyncs(strace.Hang), description: "hung disk"}
-	return func(x *runEnv) {
-		nodes := w(x)
-		disk.inject(these(nodes...))(x)
+	return func(env *runEnv) {
+		nodes := w(env)
+		disk.inject(these(nodes...))(env)
 		warns := func(n *testbed.Node) bool {
-			return strings.Contains(x.cluster.Status()[n.Name].Warning, "hangs")
+			return strings.Contains(env.cluster.Status()[n.Name].Warning, "hangs")
 		}
 		// Without a majority, some nodes may get nothing to write, and notice nothing.
-		x.await("a status warns of the hung disk", func() bool {
-			x.wait(sampleEvery)
+		env.await("a status warns of the hung disk", func() bool {
+			env.wait(sampleEvery)
 			return slices.ContainsFunc(nodes, warns)
 		})
-		x.addCheck("warns", nil, "the status has a warning: %s", x.currentFaults())
+		env.addCheck("warns", nil, "the status has a warning: %s", env.currentFaults())
 	}
 }
 
 // hungVoterIsReplaced waits until a standby votes in place of a follower whose disk hangs.
-func hungVoterIsReplaced(x *runEnv) {
-	n := x.follower()
-	x.addStandby(spareName)
-	hangSyncs(these(n))(x)
-	x.await(spareName+" votes in place of "+n.Name, func() bool {
-		voters := strings.Split(x.voters(), ", ")
+func hungVoterIsReplaced(env *runEnv) {
+	n := env.follower()
+	env.addStandby(spareName)
+	hangSyncs(these(n))(env)
+	env.await(spareName+" votes in place of "+n.Name, func() bool {
+		voters := strings.Split(env.voters(), ", ")
 		return slices.Contains(voters, spareName) && !slices.Contains(voters, n.Name)
 	})
-	x.addCheck("replaced", nil, "%s votes in place of %s", spareName, n.Name)
+	env.addCheck("replaced", nil, "%s votes in place of %s", spareName, n.Name)
 }

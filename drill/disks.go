@@ -39,31 +39,31 @@ type badDisk struct {
 
 // inject injects the fault into the selected nodes.
 func (b badDisk) inject(w selector) step {
-	return func(x *runEnv) {
-		for _, n := range notDown(x, w(x)) {
+	return func(env *runEnv) {
+		for _, n := range notDown(env, w(env)) {
 			var files []string
 			if b.file != "" {
 				files = []string{filepath.Join(n.DataDir(), b.file)}
 			}
 			undo, err := n.Inject(b.fault, files...)
-			x.noError(err)
-			x.markDown(n)
-			x.addFault(b.kind, func() {
+			env.noError(err)
+			env.markDown(n)
+			env.addFault(b.kind, func() {
 				if b.exitMessage != "" {
-					x.checkDiskExit(n, b.exitMessage)
+					env.checkDiskExit(n, b.exitMessage)
 				}
 				undo()
 				if !n.Running() {
 					n.Start()
 				}
-			}, "%s of %s", b.description, x.label(n))
+			}, "%s of %s", b.description, env.label(n))
 		}
 	}
 }
 
 // checkDiskExit waits until a node exits because of its disk, and checks the reason
 // that it logged.
-func (x *runEnv) checkDiskExit(n *testbed.Node, words string) {
+func (env *runEnv) checkDiskExit(n *testbed.Node, words string) {
 	var err error
 	status := n.ExitStatus()
 	out := n.Output()
@@ -72,7 +72,7 @@ func (x *runEnv) checkDiskExit(n *testbed.Node, words string) {
 	} else if !regexp.MustCompile(words).MatchString(out) {
 		err = fmt.Errorf("node %s exited with status %d without the message %q:\n%s", n.Name, status, words, n.Tail(20))
 	}
-	x.addCheck("the node exits on a bad disk", err, "node %s: %s", n.Name, lastLine(n.Output()))
+	env.addCheck("the node exits on a bad disk", err, "node %s: %s", n.Name, lastLine(n.Output()))
 }
 
 const (
@@ -92,9 +92,9 @@ func stallSyncs(w selector) step {
 
 // slowSyncsSlightly delays every sync by a few milliseconds.
 func slowSyncsSlightly(w selector) step {
-	return func(x *runEnv) {
-		by := time.Duration(5+x.rand.IntN(40)) * time.Millisecond
-		slowSyncs(w, by)(x)
+	return func(env *runEnv) {
+		by := time.Duration(5+env.rand.IntN(40)) * time.Millisecond
+		slowSyncs(w, by)(env)
 	}
 }
 
@@ -105,10 +105,10 @@ func slowSyncs(w selector, by time.Duration) step {
 		fault:       strace.SlowSyncs(by),
 		description: fmt.Sprintf("%v more for each sync", by),
 	}
-	return func(x *runEnv) {
-		disk.inject(w)(x)
-		clear(x.down)
-		x.beginPhase()
+	return func(env *runEnv) {
+		disk.inject(w)(env)
+		clear(env.down)
+		env.beginPhase()
 	}
 }
 
@@ -174,39 +174,39 @@ func (s *clusterSettings) mount(c *testbed.Cluster) {
 // fillDisk fills up the small file system of a node. The node may keep running if it
 // needs no more space. Otherwise it must exit with the reason. Once it has space
 // again, it must work as before.
-func fillDisk(x *runEnv) {
-	x.leader()
-	nodes := x.cluster.Nodes()
+func fillDisk(env *runEnv) {
+	env.leader()
+	nodes := env.cluster.Nodes()
 	n := nodes[len(nodes)-1]
 	filler := filepath.Join(n.DataDir(), "filler")
-	x.markDown(n)
+	env.markDown(n)
 	if err := fill(filler); err != nil {
-		x.cluster.TB().Fatalf("fill the disk of node %s: %v", n.Name, err)
+		env.cluster.TB().Fatalf("fill the disk of node %s: %v", n.Name, err)
 	}
-	x.addFault("full disk", func() {
+	env.addFault("full disk", func() {
 		if err := os.Remove(filler); err != nil {
-			x.cluster.TB().Fatalf("free the disk of node %s: %v", n.Name, err)
+			env.cluster.TB().Fatalf("free the disk of node %s: %v", n.Name, err)
 		}
-		if x.writesAgain(n) {
-			x.addCheck("a full disk", nil, "node %s kept running", n.Name)
+		if env.writesAgain(n) {
+			env.addCheck("a full disk", nil, "node %s kept running", n.Name)
 			return
 		}
-		x.checkDiskExit(n, spaceError)
+		env.checkDiskExit(n, spaceError)
 		n.Start()
-	}, "disk of %s full", x.label(n))
+	}, "disk of %s full", env.label(n))
 }
 
 // writesAgain waits until a node makes a new checkpoint or exits, and reports
 // whether it is running. A node that failed because of the full disk may still be
 // shutting down.
-func (x *runEnv) writesAgain(n *testbed.Node) bool {
+func (env *runEnv) writesAgain(n *testbed.Node) bool {
 	var before client.NodeStatus
-	x.await("node "+n.Name+" reports its status, or has exited", func() bool {
-		before = x.cluster.Status()[n.Name]
+	env.await("node "+n.Name+" reports its status, or has exited", func() bool {
+		before = env.cluster.Status()[n.Name]
 		return before.Reachable || !n.Running()
 	})
-	x.await("node "+n.Name+" makes checkpoints again, or has exited", func() bool {
-		return !n.Running() || x.cluster.Status()[n.Name].CheckpointIndex > before.CheckpointIndex
+	env.await("node "+n.Name+" makes checkpoints again, or has exited", func() bool {
+		return !n.Running() || env.cluster.Status()[n.Name].CheckpointIndex > before.CheckpointIndex
 	})
 	return n.Running()
 }

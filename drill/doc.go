@@ -1,13 +1,15 @@
 // Package drill (internal to doozer) tests whether real clusters keep their guarantees during
-// faults. It implements "doozer firedrill".
+// faults, in the manner of Jepsen. It implements "doozer firedrill".
 //
-// [Drills] returns the available drills, and [Conduct] runs them. For each drill it
-// starts a cluster of doozerd processes on loopback (package testbed), with a link
-// (package proxy) on each directed connection between nodes, and between clients
-// and nodes. Then it runs load, injects faults, heals them, waits until the cluster
-// has recovered, and checks all recorded data (package check). The result is a
-// [Report], which has a [Run] for each drill. A failed run keeps its directory,
-// with the logs and data of the nodes, and with all operations in history.txt.
+// A drill is a named list of faults, such as kill-leader. A run executes one drill on a new
+// cluster. A series is all runs of one call to [Execute].
+//
+// [Drills] returns the available drills, and [Execute] runs them. For each drill it starts a
+// cluster of doozerd processes on loopback (package testbed), with a faulty link (package proxy) on
+// each directed connection between nodes, and between clients and nodes. Then it runs load, injects
+// faults, heals them, waits until the cluster has recovered, and checks all recorded data (package
+// check). The result is a [Report], which has a [Run] for each drill. A failed run keeps its
+// directory, with the logs and data of the nodes, and with all operations in history.txt.
 //
 // # Load
 //
@@ -42,7 +44,7 @@
 //     agreement with the response to its caller. Its conditions held.
 //   - answers: local reads, past revs, mismatches and TOO_LATE agree with the log.
 //   - watches: every watch obeyed all rules and delivered all changes. Changes to
-//     sessions that nodes may forget (check.ChangeLog.Volatile) may be missing. They
+//     sessions that nodes may forget (check.ChangeLog.MarkVolatile) may be missing. They
 //     may also be missing in the history and at past revs.
 //   - equal nodes: all nodes have the same files, history and hash.
 //   - no other history: after a restore, no client that had reached the restored

@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-// A drill is a row of table. It has a name, one line that describes the
+// Each drill is an element of the variable table. It has a name, one line that describes the
 // faults and the expected behavior, and a list of steps. A step selects the
 // affected nodes, injects the fault, and passes the function that heals it to
-// scene.addFault. So a drill needs no code for healing. If a step checks something
+// runEnv.addFault. So a drill needs no code for healing. If a step checks something
 // itself, such as whether a node refused to start, it records the result with
-// scene.addCheck.
+// runEnv.addCheck.
 //
-// Steps also call scene.markDown for each node that can't serve, and record each
-// direction that is cut in scene.cut. The run uses these marks to determine whether
-// a majority of nodes is still connected. If it is, writes must continue during the
-// fault. If the cluster is restored from a backup, scene.restoreNode records which
-// changes are lost, and the checks take that into account (restored.go).
+// Steps also call runEnv.markDown for each node that can't serve, and record each direction that is
+// cut in runEnv.cut. The run uses these marks to determine whether a majority of nodes is still
+// connected. If it is, writes must continue during the fault. If the cluster is restored from a
+// backup, runEnv.restoreNode records which changes were discarded, and the checks take that into
+// account (restorerecord.go).
 //
 // A row can also have requirements on the machine (needs), and change the settings
 // of the cluster (setUp).
@@ -120,11 +120,11 @@ var table = []Drill{
 		Summary: "two halves are connected by one shared node",
 		steps:   []step{partition(bridge)},
 	},
-	{Name: "cut-ring", Summary: "nodes form a ring, with links in one or both directions", steps: []step{func(x *runEnv) {
-		if x.rand.IntN(2) == 0 || len(x.cluster.Nodes()) == 3 {
-			partition(oneWayRing)(x)
+	{Name: "cut-ring", Summary: "nodes form a ring, with links in one or both directions", steps: []step{func(env *runEnv) {
+		if env.rand.IntN(2) == 0 || len(env.cluster.Nodes()) == 3 {
+			partition(oneWayRing)(env)
 		} else {
-			partition(ring)(x)
+			partition(ring)(env)
 		}
 	}}},
 	{
@@ -476,36 +476,36 @@ func smallDisk(s *clusterSettings) { s.tmpfsNodes, s.checkpointBytes = 1, 16<<10
 
 // awaitSnapshotNeeded waits for enough writes that a lagging node needs a snapshot. They span
 // several checkpoints.
-func awaitSnapshotNeeded(x *runEnv) {
-	x.cluster.TB().Helper()
-	target := x.load.written.Load() + 500
-	x.await("the lagging node needs a snapshot", func() bool { return x.load.written.Load() >= target })
+func awaitSnapshotNeeded(env *runEnv) {
+	env.cluster.TB().Helper()
+	target := env.load.written.Load() + 500
+	env.await("the lagging node needs a snapshot", func() bool { return env.load.written.Load() >= target })
 }
 
 // startAndKill repeatedly starts the nodes that are down and soon kills them again.
 func startAndKill(times int) step {
-	return func(x *runEnv) {
+	return func(env *runEnv) {
 		for range times {
-			for _, n := range x.cluster.Nodes() {
+			for _, n := range env.cluster.Nodes() {
 				if !n.Running() {
 					n.Start()
-					x.waitRandom(400 * time.Millisecond)
+					env.waitRandom(400 * time.Millisecond)
 					n.Kill()
 				}
 			}
-			x.waitRandom(100 * time.Millisecond)
+			env.waitRandom(100 * time.Millisecond)
 		}
 	}
 }
 
 // randomFaults injects a few random faults that work on every machine.
-func randomFaults(x *runEnv) {
+func randomFaults(env *runEnv) {
 	steps := []step{
 		kill(anyNode), kill(theLeader), pause(anyNode), pause(theLeader), partition(anyShape), partition(halves),
 		slowLinks(20 * time.Millisecond), resets(3), clientsCut(anyNode), clientsReset(3), dropReplies,
 	}
-	for range 2 + x.rand.IntN(3) {
-		steps[x.rand.IntN(len(steps))](x)
-		x.waitRandom(500 * time.Millisecond)
+	for range 2 + env.rand.IntN(3) {
+		steps[env.rand.IntN(len(steps))](env)
+		env.waitRandom(500 * time.Millisecond)
 	}
 }

@@ -19,69 +19,69 @@ const spareName = "spare"
 
 // swapKill makes a standby replace one voter after another, and kills the leader
 // during each swap.
-func swapKill(x *runEnv) {
-	in := x.addStandby(spareName).Name
+func swapKill(env *runEnv) {
+	in := env.addStandby(spareName).Name
 	for range 3 {
-		voters := strings.Split(x.voters(), ", ")
-		out := voters[x.rand.IntN(len(voters))]
-		x.requestChange(fmt.Sprintf("%s votes in place of %s", in, out),
+		voters := strings.Split(env.voters(), ", ")
+		out := voters[env.rand.IntN(len(voters))]
+		env.requestChange(fmt.Sprintf("%s votes in place of %s", in, out),
 			&doozerpb.WishRequest{Message: "a drill", Wish: &doozerpb.WishRequest_Swap{Swap: &doozerpb.Swap{Out: out, In: in}}})
-		x.waitRandom(500 * time.Millisecond)
-		kill(theLeader)(x)
-		x.waitRandom(300 * time.Millisecond)
-		x.heal()
-		x.awaitReady()
-		x.await(fmt.Sprintf("%s is a voter and %s is not", in, out), func() bool {
-			now := strings.Split(x.voters(), ", ")
+		env.waitRandom(500 * time.Millisecond)
+		kill(theLeader)(env)
+		env.waitRandom(300 * time.Millisecond)
+		env.heal()
+		env.awaitReady()
+		env.await(fmt.Sprintf("%s is a voter and %s is not", in, out), func() bool {
+			now := strings.Split(env.voters(), ", ")
 			return len(now) == len(voters) && slices.Contains(now, in) && !slices.Contains(now, out)
 		})
 		in = out
 	}
-	x.addCheck("swapped", nil, "each of 3 swaps made the requested node a voter")
+	env.addCheck("swapped", nil, "each of 3 swaps made the requested node a voter")
 }
 
 // joinWrong starts nodes that must not join because of a taken name or an
 // unreachable address. Then a valid node joins.
-func joinWrong(x *runEnv) {
-	before := x.voters()
-	taken := x.follower()
-	x.addFault("join", nil, "a node joins as %s, which is running", taken.Name)
-	x.checkRejectedJoin(refusedStatus, taken.Name, taken.Name)
-	nowhere := x.cluster.FreeAddr()
-	x.addFault("join", nil, "a node joins with an address at which it does not listen")
-	x.checkRejectedJoin(refusedStatus, spareName, nowhere, "--peer-advertise", nowhere)
-	x.addStandby(spareName)
+func joinWrong(env *runEnv) {
+	before := env.voters()
+	taken := env.follower()
+	env.addFault("join", nil, "a node joins as %s, which is running", taken.Name)
+	env.checkRejectedJoin(refusedStatus, taken.Name, taken.Name)
+	nowhere := env.cluster.FreeAddr()
+	env.addFault("join", nil, "a node joins with an address at which it does not listen")
+	env.checkRejectedJoin(refusedStatus, spareName, nowhere, "--peer-advertise", nowhere)
+	env.addStandby(spareName)
 	var err error
-	if after := x.voters(); after != before {
+	if after := env.voters(); after != before {
 		err = fmt.Errorf("the voters were %s and are now %s", before, after)
 	}
-	x.addCheck("voters stay", err, "%s vote", before)
+	env.addCheck("voters stay", err, "%s vote", before)
 }
 
 // checkRejectedJoin starts a new node and checks that it exits with the given
 // status and a message that matches words.
-func (x *runEnv) checkRejectedJoin(status int, name, words string, extra ...string) {
-	args, log := x.cluster.JoinArgs(name, extra...)
-	got, out, err := x.cluster.RunOnce(args, log)
-	x.noError(err)
-	x.checkExit("a new node "+name, got, status, out, words)
+func (env *runEnv) checkRejectedJoin(status int, name, words string, extra ...string) {
+	args, log := env.cluster.JoinArgs(name, extra...)
+	got, out, err := env.cluster.RunOnce(args, log)
+	env.noError(err)
+	env.checkExit("a new node "+name, got, status, out, words)
 }
 
 // moveAll gives every node a new peer address. First the nodes move one by one, and
 // each informs the others. Then all nodes move at once, twice. The first time
 // --cluster has the new addresses, the second time --join has the address of one
 // node.
-func moveAll(x *runEnv) {
-	x.leader()
-	nodes := x.cluster.Nodes()
+func moveAll(env *runEnv) {
+	env.leader()
+	nodes := env.cluster.Nodes()
 	for _, n := range nodes {
-		x.addFault("move", nil, "%s moves", x.label(n))
+		env.addFault("move", nil, "%s moves", env.label(n))
 		n.Term()
 		n.Move()
 		n.Restart()
-		x.heal()
+		env.heal()
 	}
-	one := nodes[x.rand.IntN(len(nodes))]
+	one := nodes[env.rand.IntN(len(nodes))]
 	for _, how := range []struct {
 		what   string
 		inform func(*testbed.Node)
@@ -90,9 +90,9 @@ func moveAll(x *runEnv) {
 		{"--join has " + one.Name + "'s address", func(n *testbed.Node) { n.FindClusterAt(one) }},
 	} {
 		for _, n := range nodes {
-			x.markDown(n)
+			env.markDown(n)
 		}
-		x.addFault("move", nil, "all nodes move; %s", how.what)
+		env.addFault("move", nil, "all nodes move; %s", how.what)
 		for _, n := range nodes {
 			n.Term()
 		}
@@ -106,34 +106,34 @@ func moveAll(x *runEnv) {
 		for _, n := range nodes {
 			n.WaitReady()
 		}
-		x.heal()
+		env.heal()
 	}
 }
 
 // removedNodesReturn removes a node, and replaces a dead node with a new one of the same
 // name. When the two old nodes return, the cluster must reject them permanently.
-func removedNodesReturn(x *runEnv) {
-	x.addStandby(spareName)
-	gone := x.follower()
+func removedNodesReturn(env *runEnv) {
+	env.addStandby(spareName)
+	gone := env.follower()
 	for gone.Name == spareName {
-		gone = x.follower()
+		gone = env.follower()
 	}
-	x.requestChange(gone.Name+" leaves", &doozerpb.WishRequest{Message: "a drill", Wish: &doozerpb.WishRequest_Remove{Remove: x.idOf(gone)}})
-	x.checkExit(gone.Name+", which was removed", gone.ExitStatus(), removedStatus, gone.Output(), "removed")
-	x.cluster.Retire(gone)
-	dead := x.follower()
-	voters := x.voters()
-	x.addFault("kill", nil, "kill -9 %s permanently", x.label(dead))
+	env.requestChange(gone.Name+" leaves", &doozerpb.WishRequest{Message: "a drill", Wish: &doozerpb.WishRequest_Remove{Remove: env.idOf(gone)}})
+	env.checkExit(gone.Name+", which was removed", gone.ExitStatus(), removedStatus, gone.Output(), "removed")
+	env.cluster.Retire(gone)
+	dead := env.follower()
+	voters := env.voters()
+	env.addFault("kill", nil, "kill -9 %s permanently", env.label(dead))
 	dead.Kill()
-	x.cluster.Retire(dead)
-	x.cluster.Join(dead.Name).WaitReady()
-	x.await("the new "+dead.Name+" is a voter", func() bool {
-		return x.voters() == voters && len(x.members()) == len(x.cluster.Nodes())
+	env.cluster.Retire(dead)
+	env.cluster.Join(dead.Name).WaitReady()
+	env.await("the new "+dead.Name+" is a voter", func() bool {
+		return env.voters() == voters && len(env.members()) == len(env.cluster.Nodes())
 	})
 	for _, n := range []*testbed.Node{gone, dead} {
-		x.addFault("return", nil, "the old %s returns", n.Name)
+		env.addFault("return", nil, "the old %s returns", n.Name)
 		n.Start()
-		x.checkExit("the old "+n.Name, n.ExitStatus(), removedStatus, n.Output(), "removed|replaced")
+		env.checkExit("the old "+n.Name, n.ExitStatus(), removedStatus, n.Output(), "removed|replaced")
 	}
 }
 
@@ -150,45 +150,45 @@ type standbyClients struct {
 // atStandbys adds two standbys, and clients that stay at them. The clients must
 // continue when the leader dies, and when their standby hangs or dies. Their calls
 // and their watch pass the same checks as all others.
-func atStandbys(x *runEnv) {
-	s := &standbyClients{standbys: []*testbed.Node{x.addStandby(spareName), x.addStandby(spareName + "2")}}
-	open := func() *client.Client { return x.cluster.ClientOf(x.cluster.URI(s.standbys...) + "&stay=named") }
+func atStandbys(env *runEnv) {
+	s := &standbyClients{standbys: []*testbed.Node{env.addStandby(spareName), env.addStandby(spareName + "2")}}
+	open := func() *client.Client { return env.cluster.ClientOf(env.cluster.URI(s.standbys...) + "&stay=named") }
 	s.callers = []*caller{{c: open(), pause: callPause}, {c: open(), pause: callPause}, {c: open(), pause: sessionPause, session: true}}
 	for _, k := range s.callers {
-		x.load.start(k, x.rand)
+		env.load.start(k, env.rand)
 	}
-	x.watchers.startMirror(s.callers[0].c, "mirror at the standbys", x.seed)
-	s.check(x)
-	used := func(x *runEnv) []*testbed.Node { return []*testbed.Node{s.nodeOf(x, s.callers[0])} }
+	env.watchers.startMirror(s.callers[0].c, "mirror at the standbys", env.seed)
+	s.check(env)
+	used := func(env *runEnv) []*testbed.Node { return []*testbed.Node{s.nodeOf(env, s.callers[0])} }
 	for _, fault := range []step{kill(theLeader), pause(used), kill(used)} {
-		fault(x)
-		s.check(x)
-		x.heal()
-		x.awaitReady()
+		fault(env)
+		s.check(env)
+		env.heal()
+		env.awaitReady()
 	}
 }
 
 // check waits until every caller has completed new writes, and checks that it is
 // still at a standby.
-func (s *standbyClients) check(x *runEnv) {
+func (s *standbyClients) check(env *runEnv) {
 	var err error
 	for _, k := range s.callers {
 		target := k.written.Load() + stayWrites
-		x.await("clients at the standbys write: "+x.currentFaults(), func() bool { return k.written.Load() >= target })
-		if n := s.nodeOf(x, k); !slices.Contains(s.standbys, n) {
+		env.await("clients at the standbys write: "+env.currentFaults(), func() bool { return k.written.Load() >= target })
+		if n := s.nodeOf(env, k); !slices.Contains(s.standbys, n) {
 			err = fmt.Errorf("a client that must stay at the standbys uses node %s", n.Name)
 		}
 	}
-	x.addCheck("clients stay", err, "%d clients continued to write through standbys", len(s.callers))
+	env.addCheck("clients stay", err, "%d clients continued to write through standbys", len(s.callers))
 }
 
 // nodeOf returns the node that the calls of k go to.
-func (s *standbyClients) nodeOf(x *runEnv, k *caller) *testbed.Node {
+func (s *standbyClients) nodeOf(env *runEnv, k *caller) *testbed.Node {
 	i := -1
-	x.await("a client at the standbys reaches a node", func() bool {
-		self, err := k.c.Self(x.ctx)
-		i = slices.IndexFunc(x.cluster.Nodes(), func(n *testbed.Node) bool { return n.Name == self.Name })
+	env.await("a client at the standbys reaches a node", func() bool {
+		self, err := k.c.Self(env.ctx)
+		i = slices.IndexFunc(env.cluster.Nodes(), func(n *testbed.Node) bool { return n.Name == self.Name })
 		return err == nil && i >= 0
 	})
-	return x.cluster.Nodes()[i]
+	return env.cluster.Nodes()[i]
 }

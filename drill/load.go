@@ -59,7 +59,7 @@ type load struct {
 	done      atomic.Int64 // successful operations
 	newestRev atomic.Int64 // the highest rev that a caller has seen
 	// faultTime is the time of the last change to the faults, in nanoseconds on the
-	// history's clock. fresh counts the successful writes that began after it.
+	// history's clock. writesSinceFault counts the successful writes that began after it.
 	faultTime        atomic.Int64
 	writesSinceFault atomic.Int64
 }
@@ -123,7 +123,7 @@ func (l *load) isPinned(op check.Op) bool {
 	return op.Client >= callers && op.Client < callers+l.readers
 }
 
-// resetWritesSinceFault restarts the count of fresh writes.
+// resetWritesSinceFault records that the faults have changed, and restarts the count of writes.
 func (l *load) resetWritesSinceFault() {
 	l.faultTime.Store(int64(l.history.Now()))
 	l.writesSinceFault.Store(0)

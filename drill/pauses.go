@@ -22,8 +22,8 @@ type phase struct {
 }
 
 // beginPhase records that the faults have changed.
-func (x *runEnv) beginPhase() {
-	x.phases = append(x.phases, phase{began: x.load.history.Now(), mustServe: x.mustServe(), faults: x.currentFaults()})
+func (env *runEnv) beginPhase() {
+	env.phases = append(env.phases, phase{began: env.load.history.Now(), mustServe: env.mustServe(), faults: env.currentFaults()})
 }
 
 // longestPause returns the longest time without a successful write in a phase in which the cluster

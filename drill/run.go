@@ -36,29 +36,29 @@ func (e invalidRunError) Error() string { return e.why }
 // results. The error is ctx's error, or describes invalid options. The report, if
 // it is not nil, has the finished runs even if there is an error.
 func Execute(ctx context.Context, o Options) (*Report, error) {
-	g, err := prepare(&o)
+	s, err := prepare(&o)
 	if errors.Is(err, ErrNoDrills) {
-		return g.report, err
+		return s.report, err
 	} else if err != nil {
 		return nil, err
 	}
-	defer g.cleanUp()
+	defer s.cleanUp()
 	over := make(chan struct{})
 	var reporting sync.WaitGroup
-	reporting.Go(func() { g.reportProgress(over) })
-	err = g.runAll(ctx)
+	reporting.Go(func() { s.reportProgress(over) })
+	err = s.runAll(ctx)
 	close(over)
 	reporting.Wait()
-	g.report.Length = g.meter.now()
-	g.report.Samples = g.meter.allSamples()
-	return g.report, err
+	s.report.Length = s.meter.now()
+	s.report.Samples = s.meter.allSamples()
+	return s.report, err
 }
 
-// series holds the state of one call to Conduct.
+// series holds the state of one call to Execute.
 //
 // A run has one goroutine that executes the drill (testbed.RunStandalone), and one for each
 // caller, watcher and observer. They all stop before the run ends. Another goroutine
-// takes samples and calls Progress and Finished. Conduct waits for it.
+// takes samples and calls Progress and Finished. Execute waits for it.
 type series struct {
 	o       Options
 	todo    []Drill
@@ -79,14 +79,14 @@ func prepare(o *Options) (*series, error) {
 	o.Seed = cmp.Or(o.Seed, uint64(time.Now().UnixNano()))
 	o.Hold = cmp.Or(o.Hold, defaultHold)
 	o.MinRate = cmp.Or(o.MinRate, defaultMinRate)
-	g := &series{o: *o, meter: newMeter(), report: &Report{Started: time.Now(), Nodes: o.Nodes, Seed: o.Seed}}
-	if err := g.selectDrills(); err != nil {
-		return g, err
+	s := &series{o: *o, meter: newMeter(), report: &Report{Started: time.Now(), Nodes: o.Nodes, Seed: o.Seed}}
+	if err := s.selectDrills(); err != nil {
+		return s, err
 	}
 	if _, err := exec.LookPath(o.Binary); err != nil {
 		return nil, fmt.Errorf("the doozerd to run: %w", err)
 	}
-	return g, g.createDir()
+	return s, s.createDir()
 }
 
 // selectDrills sets the drills to run and skips those that this machine can't run.

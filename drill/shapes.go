@@ -22,7 +22,7 @@ func fixed(s cutShape) func(*runEnv, int) cutShape { return func(*runEnv, int) c
 
 // oneOf returns a function that selects a random shape from all.
 func oneOf(all ...cutShape) func(*runEnv, int) cutShape {
-	return func(x *runEnv, _ int) cutShape { return all[x.rand.IntN(len(all))] }
+	return func(env *runEnv, _ int) cutShape { return all[env.rand.IntN(len(all))] }
 }
 
 var (
@@ -42,9 +42,9 @@ var (
 
 // halves splits the nodes into a majority and a minority. The leader may be in
 // either part.
-func halves(x *runEnv, n int) cutShape {
-	minority := 1 + x.rand.IntN(n/2)
-	inLeader := x.rand.IntN(2) == 0
+func halves(env *runEnv, n int) cutShape {
+	minority := 1 + env.rand.IntN(n/2)
+	inLeader := env.rand.IntN(2) == 0
 	small := func(i int) bool {
 		if inLeader {
 			return i < minority
@@ -56,35 +56,37 @@ func halves(x *runEnv, n int) cutShape {
 }
 
 // bridge splits the nodes into two halves that share one random node.
-func bridge(x *runEnv, n int) cutShape {
-	at := x.rand.IntN(n)
+func bridge(env *runEnv, n int) cutShape {
+	at := env.rand.IntN(n)
 	side := func(i int) int { return ((i - at + n) % n) * 2 / (n + 1) }
 	return both(fmt.Sprintf("bridge of %d nodes", n), func(i, j int) bool { return i != at && j != at && side(i) != side(j) })
 }
 
 // ring connects every node only to its two neighbors.
-func ring(x *runEnv, n int) cutShape {
+func ring(env *runEnv, n int) cutShape {
 	return both("ring", func(i, j int) bool { d := (i - j + n) % n; return d != 1 && d != n-1 })
 }
 
 // oneWayRing lets every node send only to the next node. It is the ring for three
 // nodes, where ring cuts nothing.
-func oneWayRing(x *runEnv, n int) cutShape {
+func oneWayRing(env *runEnv, n int) cutShape {
 	return cutShape{"one-way ring", func(i, j int) bool { return (j-i+n)%n != 1 }}
 }
 
 // chain connects every node only to the previous and the next node.
-func chain(x *runEnv, n int) cutShape {
+func chain(env *runEnv, n int) cutShape {
 	return both("chain", func(i, j int) bool { return i-j > 1 })
 }
 
 // star connects all nodes only to node 1, which is a follower.
-func star(x *runEnv, n int) cutShape {
+func star(env *runEnv, n int) cutShape {
 	return both("star", func(i, j int) bool { return i != 1 && j != 1 })
 }
 
 // anyShape cuts a random set of links or of single directions.
-func anyShape(x *runEnv, n int) cutShape { return shapeOf(n, x.rand.Uint64(), x.rand.IntN(2) == 0) }
+func anyShape(env *runEnv, n int) cutShape {
+	return shapeOf(n, env.rand.Uint64(), env.rand.IntN(2) == 0)
+}
 
 // shapeOf returns a shape for n nodes that is encoded in the bits of an integer
 // (which). Each set bit cuts a link between two nodes if whole is true, and

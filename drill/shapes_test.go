@@ -23,7 +23,7 @@ func directions(s cutShape, n int) int {
 }
 
 func TestShapes(t *testing.T) {
-	x := &runEnv{rand: rand.New(rand.NewPCG(1, 2))}
+	env := &runEnv{rand: rand.New(rand.NewPCG(1, 2))}
 	for _, n := range []int{3, 5} {
 		for name, c := range map[string]struct {
 			s    cutShape
@@ -35,11 +35,11 @@ func TestShapes(t *testing.T) {
 			"leader and one":   {leaderAndOne, 2},
 			"one cannot hear":  {oneCantHear, 1},
 			"all apart":        {allApart, n * (n - 1)},
-			"ring":             {ring(x, n), n * (n - 3)},
-			"one-way ring":     {oneWayRing(x, n), n * (n - 2)},
-			"chain":            {chain(x, n), (n - 1) * (n - 2)},
-			"star":             {star(x, n), (n - 1) * (n - 2)},
-			"bridge":           {bridge(x, n), (n - 1) * (n - 1) / 2},
+			"ring":             {ring(env, n), n * (n - 3)},
+			"one-way ring":     {oneWayRing(env, n), n * (n - 2)},
+			"chain":            {chain(env, n), (n - 1) * (n - 2)},
+			"star":             {star(env, n), (n - 1) * (n - 2)},
+			"bridge":           {bridge(env, n), (n - 1) * (n - 1) / 2},
 			"nothing":          {shapeOf(n, 0, false), 0},
 			"every direction":  {shapeOf(n, 1<<20-1, false), n * (n - 1)},
 			"every link":       {shapeOf(n, 1<<10-1, true), n * (n - 1)},
@@ -56,10 +56,10 @@ func TestShapes(t *testing.T) {
 }
 
 func TestHalvesLeaveAMajority(t *testing.T) {
-	x := &runEnv{rand: rand.New(rand.NewPCG(1, 2))}
+	env := &runEnv{rand: rand.New(rand.NewPCG(1, 2))}
 	for range 50 {
 		for _, n := range []int{3, 5} {
-			s := halves(x, n)
+			s := halves(env, n)
 			most := 0
 			for i := range n {
 				with := 1
@@ -203,17 +203,17 @@ func TestServes(t *testing.T) {
 		"star of three":         {3, star(nil, 3), nil, true},
 		"star of five":          {5, star(nil, 5), nil, true},
 	} {
-		x := &runEnv{cluster: testbed.NamesOnly(c.nodes), down: map[string]bool{}, cut: map[[2]string]bool{}}
-		nodes := x.cluster.Nodes()
+		env := &runEnv{cluster: testbed.NamesOnly(c.nodes), down: map[string]bool{}, cut: map[[2]string]bool{}}
+		nodes := env.cluster.Nodes()
 		for i, n := range nodes {
 			for j, m := range nodes {
-				x.cut[[2]string{n.Name, m.Name}] = i != j && c.s.cut(i, j)
+				env.cut[[2]string{n.Name, m.Name}] = i != j && c.s.cut(i, j)
 			}
 		}
 		for _, i := range c.down {
-			x.markDown(nodes[i])
+			env.markDown(nodes[i])
 		}
-		if got := x.mustServe(); got != c.want {
+		if got := env.mustServe(); got != c.want {
 			t.Errorf("%s: serves = %v", name, got)
 		}
 	}

@@ -27,7 +27,8 @@ const (
 	hangLimit = 60 * time.Second
 )
 
-// trial is one run of one drill. Only the run's goroutine uses it.
+// trial is the state of one run while it executes. An invalid trial is repeated. Only the run's
+// goroutine uses it.
 type trial struct {
 	*series
 	drill   Drill
@@ -68,21 +69,21 @@ func (t *trial) execute(ctx context.Context, tb testbed.TB, dir string) {
 	}
 	t.meter.setDrill(t.drill.Name, true)
 	t.run.From = t.meter.now()
-	x := &runEnv{
+	env := &runEnv{
 		ctx: ctx, cluster: c, seed: t.run.Seed, rand: r, settings: o, now: t.meter.now, hold: t.o.Hold, meter: t.meter, log: t.logf,
 		load: startLoad(c, t.meter, r, o.history), down: map[string]bool{}, cut: map[[2]string]bool{},
 	}
-	w, err := startWatchers(c, x.load, r)
+	w, err := startWatchers(c, env.load, r)
 	if err != nil {
 		tb.Fatalf("%v", err)
 	}
-	x.watchers = w
-	if !t.warmUp(x) {
+	env.watchers = w
+	if !t.warmUp(env) {
 		return
 	}
-	t.injectFaults(x)
-	t.recover(x)
-	t.collectAndCheck(x, observers, w)
+	t.injectFaults(env)
+	t.recover(env)
+	t.collectAndCheck(env, observers, w)
 }
 
 // randomSettings returns random settings for the nodes. Some have a history and a
@@ -105,23 +106,23 @@ func widenHistory(history int64, try int) int64 {
 }
 
 // await waits until ok returns true. It fails the run after hangLimit.
-func (x *runEnv) await(what string, ok func() bool) {
-	for deadline := time.Now().Add(hangLimit); !ok(); x.wait(5 * time.Millisecond) {
+func (env *runEnv) await(what string, ok func() bool) {
+	for deadline := time.Now().Add(hangLimit); !ok(); env.wait(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			x.cluster.TB().Fatalf("condition not met within %v: %s; %s", hangLimit, what, x.cluster.StatusLine(x.cluster.Status()))
+			env.cluster.TB().Fatalf("condition not met within %v: %s; %s", hangLimit, what, env.cluster.StatusLine(env.cluster.Status()))
 		}
 	}
 }
 
 // warmUp runs the load without faults for a while. It returns false if the load is
 // too low to prove anything.
-func (t *trial) warmUp(x *runEnv) bool {
+func (t *trial) warmUp(env *runEnv) bool {
 	start := time.Now()
-	from := x.load.done.Load()
-	x.await("the load starts", func() bool {
-		return x.load.done.Load() >= from+warmUpOps || time.Since(start) > warmUpOps*time.Second/time.Duration(t.o.MinRate)
+	from := env.load.done.Load()
+	env.await("the load starts", func() bool {
+		return env.load.done.Load() >= from+warmUpOps || time.Since(start) > warmUpOps*time.Second/time.Duration(t.o.MinRate)
 	})
-	if rate := float64(x.load.done.Load()-from) / time.Since(start).Seconds(); rate < t.o.MinRate {
+	if rate := float64(env.load.done.Load()-from) / time.Since(start).Seconds(); rate < t.o.MinRate {
 		t.invalid = fmt.Sprintf("%.0f operations/s before the first fault, less than %.0f", rate, t.o.MinRate)
 		return false
 	}
@@ -130,43 +131,43 @@ func (t *trial) warmUp(x *runEnv) bool {
 
 // injectFaults runs the drill's steps, and leaves the faults in place for Hold.
 // Writes must continue while a majority of nodes is connected.
-func (t *trial) injectFaults(x *runEnv) {
+func (t *trial) injectFaults(env *runEnv) {
 	t.run.Injected = t.meter.now()
 	for _, s := range t.drill.steps {
-		s(x)
+		s(env)
 	}
-	x.load.resetWritesSinceFault()
-	x.wait(t.o.Hold)
-	if len(x.undo) == 0 {
+	env.load.resetWritesSinceFault()
+	env.wait(t.o.Hold)
+	if len(env.undo) == 0 {
 		return // all faults have ended
 	}
-	x.checkServing()
+	env.checkServing()
 }
 
 // recover heals all faults and waits until the cluster is back to normal.
-func (t *trial) recover(x *runEnv) {
-	healed := x.load.history.Now()
-	x.heal()
+func (t *trial) recover(env *runEnv) {
+	healed := env.load.history.Now()
+	env.heal()
 	t.run.Healed = t.meter.now()
-	after := x.load.history.Now()
-	x.load.resetWritesSinceFault()
-	x.await("a majority of nodes accept connections", x.majorityListens)
-	t.run.Starting = x.load.history.Now() - after
-	x.phases[len(x.phases)-1].began += t.run.Starting // a process that starts can't serve yet
-	x.awaitReady()
-	target := x.load.done.Load() + opsAfterHealing
-	x.await("the load continues after healing", func() bool { return x.load.writesSinceFault.Load() > 0 && x.load.done.Load() >= target })
-	stopped := x.load.history.Now()
+	after := env.load.history.Now()
+	env.load.resetWritesSinceFault()
+	env.await("a majority of nodes accept connections", env.majorityListens)
+	t.run.Starting = env.load.history.Now() - after
+	env.phases[len(env.phases)-1].began += t.run.Starting // a process that starts can't serve yet
+	env.awaitReady()
+	target := env.load.done.Load() + opsAfterHealing
+	env.await("the load continues after healing", func() bool { return env.load.writesSinceFault.Load() > 0 && env.load.done.Load() >= target })
+	stopped := env.load.history.Now()
 	t.meter.setDrill(t.drill.Name, false)
-	t.ops = x.load.finish()
-	t.measure(x, healed, after, stopped)
-	longest, err := longestPause(t.ops, x.phases, stopped)
-	x.addCheck("no long pause", err, "writes paused for at most %v while a majority was connected", longest.Round(time.Millisecond))
+	t.ops = env.load.finish()
+	t.measure(env, healed, after, stopped)
+	longest, err := longestPause(t.ops, env.phases, stopped)
+	env.addCheck("no long pause", err, "writes paused for at most %v while a majority was connected", longest.Round(time.Millisecond))
 }
 
 // measure computes the outage, the recovery time and the latencies of a run. It
 // ignores the time after stopped, when the load was ending.
-func (t *trial) measure(x *runEnv, healing, healed, stopped time.Duration) {
+func (t *trial) measure(env *runEnv, healing, healed, stopped time.Duration) {
 	offset := t.run.Healed - healed // between the clocks of the report and the history
 	from := t.run.Injected - offset
 	began, gap := check.WidestGap(t.ops, from, stopped)
@@ -196,31 +197,31 @@ func (t *trial) measure(x *runEnv, healing, healed, stopped time.Duration) {
 	t.run.Before, t.run.During = latency(before), latency(during)
 }
 
-// collectAndCheck collects the evidence after all nodes agree, and runs the checks.
-func (t *trial) collectAndCheck(x *runEnv, observers []*observer, w *watcherPool) {
-	t.run.Faults = x.faults
-	if err := x.cluster.Equal(hangLimit); err != nil {
-		x.addCheck("equal nodes", err, "")
+// collectAndCheck collects the data of the run after all nodes agree, and runs the checks.
+func (t *trial) collectAndCheck(env *runEnv, observers []*observer, w *watcherPool) {
+	t.run.Faults = env.faults
+	if err := env.cluster.Equal(hangLimit); err != nil {
+		env.addCheck("equal nodes", err, "")
 	}
 	e := &runData{
 		ops:       t.ops,
-		keptRevs:  x.settings.history,
-		hasApps:   len(x.appClients) > 0,
+		keptRevs:  env.settings.history,
+		hasApps:   len(env.appClients) > 0,
 		trees:     map[string][]check.Event{},
 		histories: map[string][]check.Event{},
 	}
-	for _, s := range x.cluster.Status() {
+	for _, s := range env.cluster.Status() {
 		e.rev = max(e.rev, s.Rev)
 		t.report.Version = s.Version
 	}
-	for _, n := range x.cluster.Nodes() {
-		e.trees[n.Name], e.histories[n.Name] = stateOf(x.cluster, w.clientOf(n), e.rev)
+	for _, n := range env.cluster.Nodes() {
+		e.trees[n.Name], e.histories[n.Name] = stateOf(env.cluster, w.clientOf(n), e.rev)
 	}
 	e.watched = w.finish(e.rev)
 	top := max(e.rev, newest(e.watched)) // the cluster may have written since e.rev was read
-	x.await("the observers have received all committed changes", func() bool {
+	env.await("the observers have received all committed changes", func() bool {
 		for _, o := range observers {
-			if slices.Contains(x.cluster.Nodes(), o.node) && o.markedRev() < top {
+			if slices.Contains(env.cluster.Nodes(), o.node) && o.markedRev() < top {
 				return false
 			}
 		}
@@ -229,16 +230,16 @@ func (t *trial) collectAndCheck(x *runEnv, observers []*observer, w *watcherPool
 	for _, o := range observers {
 		e.segments = append(e.segments, o.recorded()...)
 	}
-	t.count(x, e)
-	if x.lastRestore != nil {
-		x.addCheck("no other history", x.lastRestore.checkServed(e), "no client that had reached the restored store was served by another one")
-		x.lastRestore.adjust(e, x.load.isPinned)
+	t.count(env, e)
+	if env.lastRestore != nil {
+		env.addCheck("no other history", env.lastRestore.checkServed(e), "no client that had reached the restored store was served by another one")
+		env.lastRestore.adjust(e, env.load.isPinned)
 	}
 	checks, holes := e.runChecks()
 	if len(holes) > 0 {
 		t.invalid = fmt.Sprintf("no watch received %d revs, the first is %d", len(holes), holes[0])
 	}
-	t.run.Checks = append(append(t.run.Checks, x.checks...), checks...)
+	t.run.Checks = append(append(t.run.Checks, env.checks...), checks...)
 }
 
 // newest returns the highest rev that a watch received.
@@ -289,7 +290,7 @@ func historyOf(ctx context.Context, cl *client.Client, rev int64) (window []chec
 }
 
 // count adds up what the watches received, and the snapshots that nodes installed.
-func (t *trial) count(x *runEnv, e *runData) {
+func (t *trial) count(env *runEnv, e *runData) {
 	for _, w := range e.watched {
 		t.run.Streams++
 		if w.TooLate != 0 {
@@ -304,7 +305,7 @@ func (t *trial) count(x *runEnv, e *runData) {
 			}
 		}
 	}
-	for _, n := range x.cluster.Nodes() {
+	for _, n := range env.cluster.Nodes() {
 		t.run.Snapshots += strings.Count(n.Tail(math.MaxInt), "snapshot installed")
 	}
 }

@@ -18,7 +18,7 @@ type Drill struct {
 	setUp func(*clusterSettings)
 }
 
-// Options configures a run of drills. Zero values mean the defaults.
+// Options configures a series of runs. Zero values mean the defaults.
 type Options struct {
 	// Binary is the doozerd program to test.
 	Binary string
@@ -26,7 +26,7 @@ type Options struct {
 	// replace one version with the other, and is skipped without it.
 	Old string
 	// Dir is the directory for data and logs. It must be empty or not exist. If Dir
-	// is "", Conduct uses a temporary directory.
+	// is "", Execute uses a temporary directory.
 	Dir string
 	// Nodes is 3 or 5. 0 means 3.
 	Nodes int
@@ -59,9 +59,9 @@ type Options struct {
 	Finished func(Run)
 }
 
-// Progress is the current state of a run of drills.
+// Progress is the current state of a series of runs.
 type Progress struct {
-	At     time.Duration // since the start of the run
+	At     time.Duration // since the start of the series
 	Drill  string        // current drill; empty before the first
 	Fault  string        // current faults; empty if there are none
 	Rate   float64       // successful operations per second, over the last second
@@ -72,7 +72,7 @@ type Progress struct {
 	Failed int           // checks failed
 }
 
-// Report is the result of a run of drills.
+// Report is the result of a series of runs.
 type Report struct {
 	Version string // of doozerd
 	Started time.Time
@@ -83,7 +83,7 @@ type Report struct {
 	Samples []Sample // of all runs, one per interval
 	Skipped []Skip   // drills that this machine can't run
 	Invalid []Skip   // attempts that proved nothing and were repeated
-	// Interrupted means that the run was canceled. The last drill may be incomplete
+	// Interrupted means that the series was canceled. The last drill may be incomplete
 	// and have no checks.
 	Interrupted bool
 }
@@ -97,24 +97,29 @@ type Skip struct{ Drill, Why string }
 type Run struct {
 	Drill string
 	Seed  uint64 // of this run only
-	// From is the start of the load, Harmed the start of the first fault, Healed
-	// the end of the last fault, and To the end of the checks.
-	From, Injected, Healed, To time.Duration
-	Faults                     []Fault
-	// Outage is the longest time without a successful write, and OutageFrom its
-	// start, or 0 if there was no outage. Recovery is the time from Healed to the
-	// next successful write.
-	Outage, Recovery time.Duration
+
+	From     time.Duration // start of the load
+	Injected time.Duration // start of the first fault
+	Healed   time.Duration // end of the last fault
+	To       time.Duration // end of the checks
+	Faults   []Fault
+	// Outage is the longest time without a successful write.
+	Outage time.Duration
+	// Recovery is the time from Healed to the next successful write.
+	Recovery time.Duration
 	// Starting is the part of Recovery during which less than a majority of nodes
 	// accepted connections. Processes were starting and reading their data.
-	Starting   time.Duration
+	Starting time.Duration
+	// OutageFrom is the start of Outage, or 0 if there was no outage.
 	OutageFrom time.Duration
 	// Before and During are the latencies of successful operations before and
 	// during the faults.
 	Before, During Latency
-	// These count operations by outcome.
-	OK, Unknown, Refused int
-	Checks               []Check
+
+	OK      int // operations that got an answer, which may be a mismatch
+	Unknown int // operations whose outcome is unknown
+	Refused int // operations that failed without effect
+	Checks  []Check
 	// Nodes is the number of nodes.
 	Nodes int
 	// Dir contains the nodes' logs and data, and the history. It is empty if all
@@ -122,10 +127,11 @@ type Run struct {
 	Dir string
 	// Snapshots is the number of snapshots that nodes installed.
 	Snapshots int
-	// Watched is the number of changes that watches received, and Streams the
-	// number of watches. Resyncs and TooLate count the watches that fell behind the
-	// history.
-	Watched, Streams, Resyncs, TooLate int
+
+	Watched int // changes that watches received
+	Streams int // watches
+	Resyncs int // times that a watch fell behind the history, and got a new snapshot
+	TooLate int // watches that ended because they fell behind the history
 }
 
 // Passed reports whether all checks of the run passed.

@@ -32,38 +32,38 @@ func startOld(s *clusterSettings) {
 // downgrades all nodes, and upgrades them again. A node that is being downgraded
 // stays down until it needs a snapshot, so that an old program receives a snapshot
 // from a new one.
-func upgrade(x *runEnv) {
-	from := x.load.history.Now()
-	nodes := shuffled(x, slices.Clone(x.cluster.Nodes()))
+func upgrade(env *runEnv) {
+	from := env.load.history.Now()
+	nodes := shuffled(env, slices.Clone(env.cluster.Nodes()))
 	for i, n := range nodes {
-		x.replace(n, x.settings.newer, "new")
+		env.replace(n, env.settings.newer, "new")
 		if i == 0 {
-			x.replace(n, x.settings.older, "old")
-			x.replace(n, x.settings.newer, "new")
+			env.replace(n, env.settings.older, "old")
+			env.replace(n, env.settings.newer, "new")
 		}
 	}
 	for _, n := range nodes {
-		x.replace(n, x.settings.older, "old")
+		env.replace(n, env.settings.older, "old")
 	}
 	for _, n := range nodes {
-		x.replace(n, x.settings.newer, "new")
+		env.replace(n, env.settings.newer, "new")
 	}
-	x.addCheck("clients", x.load.failures(from), "no call failed that had enough time to reach another node")
+	env.addCheck("clients", env.load.failures(from), "no call failed that had enough time to reach another node")
 }
 
 // replace stops a node and starts another program with its data.
-func (x *runEnv) replace(n *testbed.Node, bin, version string) {
-	x.cluster.WaitMayStop()
-	x.leader()
-	x.addFault("replace", nil, "%s switches to the %s doozerd", x.label(n), version)
-	x.checkTerminated(n, n.Term())
+func (env *runEnv) replace(n *testbed.Node, bin, version string) {
+	env.cluster.WaitMayStop()
+	env.leader()
+	env.addFault("replace", nil, "%s switches to the %s doozerd", env.label(n), version)
+	env.checkTerminated(n, n.Term())
 	if version == "old" {
-		awaitSnapshotNeeded(x)
+		awaitSnapshotNeeded(env)
 	}
 	n.Use(bin)
 	n.Restart()
-	x.heal()
-	x.waitRandom(200 * time.Millisecond)
+	env.heal()
+	env.waitRandom(200 * time.Millisecond)
 }
 
 // failures returns an error that lists the failed calls since the given time. It

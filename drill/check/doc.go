@@ -3,17 +3,17 @@
 // and the changes that the store reports ([Event]), and the checkers compare them.
 //
 // The reference for most checks is the committed log. [Merge] builds it from the
-// watches of all nodes, [Ledger] looks up files and changes in it, and
-// [Ledger.MarkVolatile] marks the changes that a store may have forgotten.
+// watches of all nodes, [ChangeLog] looks up files and changes in it, and
+// [ChangeLog.MarkVolatile] marks the changes that a store may have forgotten.
 //
 //   - [Linearizable]: for each path there is an order of its operations that is
 //     consistent with every result. Porcupine searches for this order without using
 //     the log. A write of unknown outcome may take effect at any later time, or
 //     never. The check fails if the search takes too long.
-//   - [Serial]: all operations on all paths, including transactions and lists, are
+//   - [Serializable]: all operations on all paths, including transactions and lists, are
 //     consistent with the order of the log and with real time. This is strict
 //     serializability.
-//   - [Applied]: each write is in the log once and completely, or not at all, in
+//   - [ExactlyOnce]: each write is in the log once and completely, or not at all, in
 //     agreement with the response to its caller. Its conditions held.
 //   - [Answers]: local reads, lists at past revs, mismatches and TOO_LATE agree
 //     with the log.

@@ -28,7 +28,7 @@ func (f fileState) minRev() int64 {
 
 // access is the effect of one operation on one path, or what the operation observed
 // there. The model checks each path separately: a history can only have an order if
-// the operations on each path have one. Serial checks all paths together.
+// the operations on each path have one. Serializable checks all paths together.
 type access struct {
 	op   Op
 	read bool // op read its Value at its Rev

@@ -16,7 +16,7 @@ type Recording struct {
 	TooLate int64
 }
 
-// Recorded checks a recording against the ledger: the changes by the rules of
+// Recorded checks a recording against the committed log: the changes by the rules of
 // Watch, each snapshot against the tree at its rev, and the start of the watch
 // against the request. history is the number of revs that the store keeps.
 func Recorded(r Recording, l *ChangeLog, history int64) error {

@@ -7,7 +7,7 @@ func end(rev int64) Item        { return Item{Kind: FilesEnd, Rev: rev} }
 func itemList(s ...Item) []Item { return s }
 
 func TestRecorded(t *testing.T) {
-	l := ledger(t, sampleLog)
+	l := changeLog(t, sampleLog)
 	first := Item{Event: sampleLog[2], More: true}
 	resync := Item{Kind: Resync}
 	at := func(i int) Item { return change(sampleLog[i]) }
@@ -72,7 +72,7 @@ func TestRecorded(t *testing.T) {
 }
 
 func TestMirror(t *testing.T) {
-	l := ledger(t, sampleLog)
+	l := changeLog(t, sampleLog)
 	at := func(i int) Item { return change(sampleLog[i]) }
 	gone := change(Event{Path: "/h/b", Rev: 4, Del: true}) // as a resync reports it
 	for name, c := range map[string]struct {

@@ -7,16 +7,15 @@ import (
 	"time"
 )
 
-// Serializable checks strict serializability of all operations on all paths against the
-// committed log. The revs give the order of the writes. For each read and each
-// rejected write, Serial looks for a position in this order at which the state is
-// exactly what the operation observed. Positions must agree with real time: an
-// operation can't precede an operation that returned before its call. Serial
-// assigns the lowest possible position to each operation. If an operation has no
-// valid position then, no other choice would give it one.
+// Serializable checks strict serializability of all operations on all paths against the committed
+// log. The revs give the order of the writes. For each read and each rejected write, Serializable
+// looks for a position in this order at which the state is exactly what the operation observed.
+// Positions must agree with real time: an operation can't precede an operation that returned before
+// its call. Serializable assigns the lowest possible position to each operation. If an operation
+// has no valid position then, no other choice would give it one.
 //
 // A write of unknown outcome has its position in the log, if any, and may take
-// effect at any time after its call. Applied checks the effects of writes.
+// effect at any time after its call. ExactlyOnce checks the effects of writes.
 func Serializable(ops []Op, l *ChangeLog) error {
 	applied := l.byID()
 	type moment struct {

@@ -18,14 +18,14 @@ var heartbeats = []Event{
 	set("/s/a", "9", 9),
 }
 
-func volatileLedger(t *testing.T) *ChangeLog {
-	l := ledger(t, heartbeats)
+func volatileLog(t *testing.T) *ChangeLog {
+	l := changeLog(t, heartbeats)
 	l.MarkVolatile("/s/*")
 	return l
 }
 
 func TestVolatile(t *testing.T) {
-	l := volatileLedger(t)
+	l := volatileLog(t)
 	for rev, want := range []bool{1: false, 2: true, 3: true, 4: false, 5: true, 6: false, 7: true, 8: false, 9: false} {
 		if l.forgettable[int64(rev)] != want {
 			t.Errorf("rev %d may be forgotten: %v", rev, !want)
@@ -52,11 +52,11 @@ func pick(revs ...int64) (some []Event) {
 
 func TestMergeVolatile(t *testing.T) {
 	for name, c := range map[string]struct {
-		stretches []WatchSegment
-		written   []Event
-		unsure    int
-		holes     int
-		want      string
+		segments []WatchSegment
+		written  []Event
+		unsure   int
+		holes    int
+		want     string
 	}{
 		"rewrites left out":             {[]WatchSegment{{"x", pick(1, 3, 4, 6, 8, 9)}, {"y", heartbeats}}, nil, 0, 0, ""},
 		"known from its writer":         {[]WatchSegment{{"x", pick(1, 3, 4, 5, 6, 8, 9)}}, pick(2, 7), 0, 0, ""},
@@ -68,7 +68,7 @@ func TestMergeVolatile(t *testing.T) {
 		"canary: another was written":   {[]WatchSegment{{"x", heartbeats}, {"y", append(pick(1), set("/s/a", "x", 2))}}, nil, 0, 0, "two histories"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, holes, err := Merge(c.stretches, "/s/*", c.written, c.unsure)
+			_, holes, err := Merge(c.segments, "/s/*", c.written, c.unsure)
 			must(t, err, c.want)
 			if len(holes) != c.holes {
 				t.Errorf("holes %v", holes)
@@ -78,7 +78,7 @@ func TestMergeVolatile(t *testing.T) {
 }
 
 func TestRecordedVolatile(t *testing.T) {
-	l := volatileLedger(t)
+	l := volatileLog(t)
 	items := func(events []Event, rest ...Item) []Item {
 		all := itemList(mark(0))
 		for i, e := range events {
@@ -110,7 +110,7 @@ func TestRecordedVolatile(t *testing.T) {
 }
 
 func TestWindowVolatile(t *testing.T) {
-	l := volatileLedger(t)
+	l := volatileLog(t)
 	must(t, l.SameHistory("it", heartbeats, 9), "")
 	must(t, l.SameHistory("it", pick(1, 4, 6, 8, 9), 9), "")
 	must(t, l.SameHistory("it", pick(1, 4, 8, 9), 9), "it has rev 8")

@@ -53,8 +53,8 @@ func (c *conn) pass(d Direction) bool {
 		}
 		return false
 	}
-	if g := c.link.barriers[d]; g.isOpen() || c.link.affects(c.near) {
-		return g.pass(c.done)
+	if b := c.link.barriers[d]; b.isOpen() || c.link.affects(c.near) {
+		return b.pass(c.done)
 	}
 	select {
 	case <-c.done:
@@ -121,11 +121,11 @@ func (c *conn) pump(d Direction, src, dst *net.TCPConn, lose func([]byte) bool) 
 			return
 		}
 		data := k.data
-		lost := false
+		dropped := false
 		if f != nil {
-			data, lost = f.feed(k.data)
+			data, dropped = f.feed(k.data)
 		}
-		if err := c.write(d, dst, data); err != nil || lost {
+		if err := c.write(d, dst, data); err != nil || dropped {
 			return
 		}
 	}
@@ -200,8 +200,8 @@ type frameSplitter struct {
 }
 
 // feed buffers in, the next bytes from the server, and returns all complete frames.
-// If a DATA frame must be dropped, lost is true and out ends before that frame.
-func (f *frameSplitter) feed(in []byte) (out []byte, lost bool) {
+// If a DATA frame must not be forwarded, dropped is true and out ends before that frame.
+func (f *frameSplitter) feed(in []byte) (out []byte, dropped bool) {
 	buf := append(f.partial, in...)
 	at := 0
 	for len(buf)-at >= frameHeader {

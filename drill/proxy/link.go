@@ -106,7 +106,7 @@ func (l *Link) Addr() string { return l.addr }
 // there. A cut link still accepts them.
 func (l *Link) SetTargetDown() error { return l.update(func() { l.targetDown = true }) }
 
-// SetTargetUp undoes Gone. It returns an error if another process uses the link's
+// SetTargetUp undoes SetTargetDown. It returns an error if another process uses the link's
 // address.
 func (l *Link) SetTargetUp() error { return l.update(func() { l.targetDown = false }) }
 
@@ -132,10 +132,10 @@ func (l *Link) update(fn func()) error {
 }
 
 // Cut stops traffic in the given direction. Connections stay open and their bytes
-// are held back. Like There, Cut returns an error if it can't listen.
+// are held back. Like SetTargetUp, Cut returns an error if it can't listen.
 func (l *Link) Cut(d Direction) error {
-	for _, g := range l.barriersOf(d) {
-		g.shut()
+	for _, b := range l.barriersOf(d) {
+		b.shut()
 	}
 	return l.update(func() { l.cut = true })
 }
@@ -161,8 +161,8 @@ func (l *Link) affects(client *net.TCPConn) bool {
 func (l *Link) Heal() {
 	l.Delay(Both, 0)
 	l.Limit(Both, 0)
-	for _, g := range l.barriers {
-		g.open()
+	for _, b := range l.barriers {
+		b.open()
 	}
 	_ = l.update(func() { l.cut = false }) // can't fail: it never starts to listen
 }
@@ -278,13 +278,13 @@ func (l *Link) remove(c *conn) {
 // barrier blocks goroutines while it is shut.
 type barrier struct {
 	mu sync.Mutex
-	ch chan struct{} // closed while the gate is open; guarded by mu
+	ch chan struct{} // closed while the barrier is open; guarded by mu
 }
 
 func newBarrier() *barrier {
-	g := &barrier{ch: make(chan struct{})}
-	close(g.ch)
-	return g
+	b := &barrier{ch: make(chan struct{})}
+	close(b.ch)
+	return b
 }
 
 func (b *barrier) shut() {
@@ -318,7 +318,7 @@ func (b *barrier) isOpen() bool {
 	}
 }
 
-// pass waits until the gate is open. It returns false if done is closed first.
+// pass waits until the barrier is open. It returns false if done is closed first.
 func (b *barrier) pass(done <-chan struct{}) bool {
 	b.mu.Lock()
 	ch := b.ch

@@ -257,14 +257,14 @@ func TestFramesInAnyPieces(t *testing.T) {
 			return string(p) == "lose me"
 		}}
 		var out []byte
-		lost := false
-		for at := 0; at < len(all) && !lost; at += size {
+		dropped := false
+		for at := 0; at < len(all) && !dropped; at += size {
 			var o []byte
-			o, lost = f.feed(all[at:min(at+size, len(all))])
+			o, dropped = f.feed(all[at:min(at+size, len(all))])
 			out = append(out, o...)
 		}
-		if !lost || !bytes.Equal(out, all[:upTo]) || len(asked) != 2 {
-			t.Fatalf("pieces of %d: lost %v, %d bytes out of %d, asked %q", size, lost, len(out), upTo, asked)
+		if !dropped || !bytes.Equal(out, all[:upTo]) || len(asked) != 2 {
+			t.Fatalf("pieces of %d: dropped %v, %d bytes out of %d, asked %q", size, dropped, len(out), upTo, asked)
 		}
 	}
 }

@@ -15,7 +15,7 @@
 //
 // [StartProcess] runs other programs that a test needs.
 //
-// The harness reports to a [TB], which is a test or, outside of tests, a [Solo]. If
+// The harness reports to a [TB], which is a test or, outside of tests, a [StandaloneTB]. If
 // DOOZER_TEST_KEEP=dir is set, a failed test saves logs, goroutines and metrics
 // there.
 package testbed

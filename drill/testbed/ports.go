@@ -33,8 +33,8 @@ func NewPorts() (*Ports, error) {
 	at := rand.Intn(blocks)
 	for i := range blocks {
 		first := firstPort + (at+i)%blocks*portBlock
-		if guard, err := net.Listen("tcp", local(first)); err == nil {
-			return &Ports{reservation: guard, next: first + 1, end: first + portBlock}, nil
+		if reservation, err := net.Listen("tcp", local(first)); err == nil {
+			return &Ports{reservation: reservation, next: first + 1, end: first + portBlock}, nil
 		}
 	}
 	return nil, fmt.Errorf("no free ports from %d to %d", firstPort, lastPort)

@@ -67,7 +67,7 @@ func fakeReport(checks []drill.Check, names ...string) *drill.Report {
 	return r
 }
 
-// replaying returns an engine that reports the progress of each run in r, and then
+// replaying returns a runner that reports the progress of each run in r, and then
 // returns r.
 func replaying(r *drill.Report) *fakeRunner {
 	return &fakeRunner{run: func(_ context.Context, o drill.Options) (*drill.Report, error) {
@@ -89,17 +89,17 @@ var fakeServer = func() string {
 	return path
 }()
 
-// firedrill runs the verb with an engine.
-func firedrill(ctx context.Context, engine drillRunner, args ...string) *clitest.Invocation {
+// firedrill runs the verb with a runner.
+func firedrill(ctx context.Context, runner drillRunner, args ...string) *clitest.Invocation {
 	inv := &clitest.Invocation{}
-	inv.Status = firedrillTo(ctx, engine, &inv.Stdout, &inv.Stderr, append([]string{"--binary", fakeServer}, args...)...)
+	inv.Status = firedrillTo(ctx, runner, &inv.Stdout, &inv.Stderr, append([]string{"--binary", fakeServer}, args...)...)
 	return inv
 }
 
-func firedrillTo(ctx context.Context, engine drillRunner, stdout, stderr io.Writer, args ...string) int {
+func firedrillTo(ctx context.Context, runner drillRunner, stdout, stderr io.Writer, args ...string) int {
 	c := cli.New(nil, strings.NewReader(""), stdout, stderr)
 	root := c.Program("")
-	(&command{c, engine}).addFiredrill(root)
+	(&command{c, runner}).addFiredrill(root)
 	return c.Run(ctx, root, append([]string{"firedrill"}, args...))
 }
 
@@ -187,8 +187,8 @@ slow-disk    fsync takes long
 // After a successful drill, only the report remains.
 func TestFiredrillPassed(t *testing.T) {
 	dir, tmp := clitest.DrillDirs(t)
-	engine := replaying(fakeReport(nil, "kill-leader", "pause"))
-	inv := firedrill(t.Context(), engine, "kill-leader", "pause", "--seed", "7", "--nodes", "5", "--for", "1m", "--out", "r")
+	runner := replaying(fakeReport(nil, "kill-leader", "pause"))
+	inv := firedrill(t.Context(), runner, "kill-leader", "pause", "--seed", "7", "--nodes", "5", "--for", "1m", "--out", "r")
 	if inv.Status != cli.StatusDone || inv.Stderr.Len() > 0 {
 		t.Errorf("status %d, stderr %q", inv.Status, &inv.Stderr)
 	}
@@ -204,7 +204,7 @@ func TestFiredrillPassed(t *testing.T) {
 	if strings.Contains(inv.Stdout.String(), "\x1b") {
 		t.Errorf("control sequences in\n%q", &inv.Stdout)
 	}
-	o := engine.seen[0]
+	o := runner.seen[0]
 	if o.Nodes != 5 || o.Seed != 7 || o.For != time.Minute || !slices.Equal(o.Drills, []string{"kill-leader", "pause"}) || filepath.Dir(o.Dir) != tmp {
 		t.Errorf("options %+v", o)
 	}
@@ -272,7 +272,7 @@ func TestFiredrillInterrupted(t *testing.T) {
 	for _, part := range []bool{true, false} {
 		dir, tmp := clitest.DrillDirs(t)
 		ctx, cancel := context.WithCancel(t.Context())
-		engine := &fakeRunner{run: func(ctx context.Context, o drill.Options) (*drill.Report, error) {
+		runner := &fakeRunner{run: func(ctx context.Context, o drill.Options) (*drill.Report, error) {
 			cancel()
 			<-ctx.Done()
 			if !part {
@@ -280,7 +280,7 @@ func TestFiredrillInterrupted(t *testing.T) {
 			}
 			return fakeReport([]drill.Check{}, "kill-leader", "pause"), ctx.Err()
 		}}
-		inv := firedrill(ctx, engine, "--out", "r")
+		inv := firedrill(ctx, runner, "--out", "r")
 		if inv.Status != cli.StatusError || inv.Stderr.String() != "doozer: firedrill: interrupted\n" {
 			t.Errorf("part %v: status %d, stderr %q", part, inv.Status, &inv.Stderr)
 		}
@@ -298,24 +298,24 @@ func TestFiredrillInterrupted(t *testing.T) {
 
 func TestFiredrillTimeout(t *testing.T) {
 	clitest.DrillDirs(t)
-	engine := &fakeRunner{run: func(ctx context.Context, o drill.Options) (*drill.Report, error) {
+	runner := &fakeRunner{run: func(ctx context.Context, o drill.Options) (*drill.Report, error) {
 		<-ctx.Done()
 		return fakeReport([]drill.Check{}, "pause"), nil
 	}}
-	inv := firedrill(t.Context(), engine, "--timeout", "10ms")
+	inv := firedrill(t.Context(), runner, "--timeout", "10ms")
 	if inv.Status != cli.StatusError || !strings.HasSuffix(inv.Stderr.String(), "; --timeout is 10ms\n") {
 		t.Errorf("status %d, stderr %q", inv.Status, &inv.Stderr)
 	}
 }
 
-// If the engine returns an error, the files of the nodes are kept, and their
+// If the runner returns an error, the files of the nodes are kept, and their
 // directory is printed.
 func TestFiredrillBreaks(t *testing.T) {
 	dir, tmp := clitest.DrillDirs(t)
-	engine := &fakeRunner{run: func(context.Context, drill.Options) (*drill.Report, error) {
+	runner := &fakeRunner{run: func(context.Context, drill.Options) (*drill.Report, error) {
 		return nil, errors.New("node a ended: status 2")
 	}}
-	inv := firedrill(t.Context(), engine)
+	inv := firedrill(t.Context(), runner)
 	if inv.Status != cli.StatusError || inv.Stderr.String() != "doozer: firedrill: node a ended: status 2\n" {
 		t.Errorf("status %d, stderr %q", inv.Status, &inv.Stderr)
 	}

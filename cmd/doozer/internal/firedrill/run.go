@@ -21,16 +21,16 @@ import (
 func (c *command) firedrill(ctx context.Context, flags *drillFlags) error {
 	ctx, stop := c.IfTimeoutGiven(ctx)
 	defer stop()
-	places, err := c.preparePaths(ctx, flags)
+	paths, err := c.preparePaths(ctx, flags)
 	if err != nil {
 		return err
 	}
-	live := c.newProgressDisplay(flags)
+	display := c.newProgressDisplay(flags)
 	rep, err := c.runner.Run(ctx, drill.Options{
-		Binary: places.binary, Old: places.old, Dir: places.scratch, Nodes: int(flags.nodes), Seed: uint64(flags.seed),
-		For: time.Duration(flags.period), Drills: flags.names, Keys: flags.keys, Progress: live.progress, Finished: live.finished,
+		Binary: paths.binary, Old: paths.old, Dir: paths.scratch, Nodes: int(flags.nodes), Seed: uint64(flags.seed),
+		For: time.Duration(flags.period), Drills: flags.names, Keys: flags.keys, Progress: display.progress, Finished: display.finished,
 	})
-	live.end()
+	display.end()
 	if rep == nil {
 		rep = &drill.Report{}
 	}
@@ -39,27 +39,27 @@ func (c *command) firedrill(ctx context.Context, flags *drillFlags) error {
 		err = ctx.Err()
 		rep.Interrupted = true
 	}
-	return c.concludeDrills(rep, err, places, flags)
+	return c.concludeDrills(rep, err, paths, flags)
 }
 
 // concludeDrills writes the report, deletes logs and data that are no longer
 // needed, and returns the verdict as an error. err is the error that stopped the
 // run.
-func (c *command) concludeDrills(rep *drill.Report, err error, places *drillPaths, flags *drillFlags) error {
+func (c *command) concludeDrills(rep *drill.Report, err error, paths *drillPaths, flags *drillFlags) error {
 	verdict := report.Judge(rep)
 	kept := ""
 	if flags.keep || verdict == report.Failed || err != nil && !rep.Interrupted {
-		kept = places.scratch
-	} else if removed := os.RemoveAll(places.scratch); removed != nil {
+		kept = paths.scratch
+	} else if removed := os.RemoveAll(paths.scratch); removed != nil {
 		fmt.Fprintf(c.Stderr, "doozer: firedrill: can't delete logs and data: %v\n", removed)
 	}
 	out := ""
 	if len(rep.Runs) == 0 {
-		places.removeOut()
+		paths.removeOut()
 	} else {
-		saved := report.Save(places.out, rep, fmt.Sprintf("\nrepeat:  %s\nmachine: %s\n", flags.repeat(rep), machine()))
+		saved := report.Save(paths.out, rep, fmt.Sprintf("\nrepeat:  %s\nmachine: %s\n", flags.repeat(rep), machine()))
 		if saved == nil {
-			out = places.out
+			out = paths.out
 		} else if err == nil {
 			err = saved
 		}

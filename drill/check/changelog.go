@@ -14,7 +14,7 @@ type ChangeLog struct {
 	forgettable map[int64]bool     // revs whose only change a store may have forgotten
 }
 
-// NewChangeLog returns the ledger of a log that begins with rev 1 and includes all
+// NewChangeLog returns the ChangeLog of a log that begins with rev 1 and includes all
 // paths.
 func NewChangeLog(log []Event) (*ChangeLog, error) {
 	if err := checkComplete(log); err != nil {
@@ -89,13 +89,13 @@ type WatchSegment struct {
 	Events []Event
 }
 
-// merger combines stretches.
+// merger combines watch segments.
 type merger struct {
 	p      Problems
 	steps  map[int64][]Event
 	source map[int64]string
 	last   int64
-	// skips lists the gaps within stretches.
+	// skips lists the gaps within segments.
 	skips []skip
 }
 
@@ -105,17 +105,17 @@ type skip struct {
 }
 
 // Merge builds the committed log from watches of all paths, at all nodes and at
-// different times. It reports contradicting stretches as problems of the store. It
-// also reports gaps within a stretch, unless the store may have forgotten the
+// different times. It reports contradicting segments as problems of the store. It
+// also reports gaps within a segment, unless the store may have forgotten the
 // missing changes.
 //
 // written has the acknowledged writes to volatile files. Merge uses it to fill in
 // revs that no watch received. unsure is the number of writes to such files whose
 // outcome is unknown. holes are the revs that are still missing. They are not the
 // fault of the store, but the log can't be used for checks without them.
-func Merge(stretches []WatchSegment, volatile string, written []Event, unsure int) (log *ChangeLog, holes []int64, err error) {
+func Merge(segments []WatchSegment, volatile string, written []Event, unsure int) (log *ChangeLog, holes []int64, err error) {
 	m := merger{steps: map[int64][]Event{}, source: map[int64]string{}}
-	for _, s := range stretches {
+	for _, s := range segments {
 		m.add(s)
 	}
 	glob := newMatcher(volatile)
@@ -144,7 +144,7 @@ func Merge(stretches []WatchSegment, volatile string, written []Event, unsure in
 	return log, holes, m.p.err()
 }
 
-// add adds one stretch.
+// add adds one segment.
 func (m *merger) add(s WatchSegment) {
 	for i := 0; i < len(s.Events); {
 		rev := s.Events[i].Rev
@@ -176,7 +176,7 @@ func (m *merger) add(s WatchSegment) {
 	}
 }
 
-// SameFiles compares files that were read at rev with the ledger. Their order
+// SameFiles compares files that were read at rev with the committed log. Their order
 // doesn't matter.
 func (l *ChangeLog) SameFiles(what, glob string, rev int64, files []Event) error {
 	got, want := map[string]Event{}, map[string]Event{}
@@ -193,8 +193,7 @@ func (l *ChangeLog) SameFiles(what, glob string, rev int64, files []Event) error
 	return append(p, sameTree(fmt.Sprintf("%s at rev %d", what, rev), l.acceptOlder(got, want), want)...).err()
 }
 
-// SameHistory compares the history that a store still has, up to rev, with the
-// ledger.
+// SameHistory compares the history that a store still has, up to rev, with the committed log.
 func (l *ChangeLog) SameHistory(what string, window []Event, rev int64) error {
 	var p Problems
 	if len(window) == 0 {

@@ -36,39 +36,39 @@ const (
 	// appTTL is the TTL of the sessions. Entries of a dead program remain that
 	// long.
 	appTTL = 3 * time.Second
-	// appRecoveryLimit bounds the time until a companion recovers. Only a bug exceeds
+	// appRecoveryLimit bounds the time until a sampleApp recovers. Only a bug exceeds
 	// it.
 	appRecoveryLimit = 20 * time.Second
 )
 
-func (x *runEnv) startApps() []sampleApp {
-	return []sampleApp{x.watchApp(), x.lockApp(), x.electionApp(), x.flagsApp(), x.registryApp(), x.ringApp()}
+func (env *runEnv) startApps() []sampleApp {
+	return []sampleApp{env.watchApp(), env.lockApp(), env.electionApp(), env.flagsApp(), env.registryApp(), env.ringApp()}
 }
 
-func (x *runEnv) newClient() *client.Client {
-	cl := x.cluster.Client()
-	x.appClients = append(x.appClients, cl)
+func (env *runEnv) newClient() *client.Client {
+	cl := env.cluster.Client()
+	env.appClients = append(env.appClients, cl)
 	return cl
 }
 
 // background calls fn on a new goroutine. end cancels the context of fn and waits
 // until fn returns. The end of the run does the same.
-func (x *runEnv) background(fn func(ctx context.Context)) (end func()) {
+func (env *runEnv) background(fn func(ctx context.Context)) (end func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { fn(ctx) })
 	end = func() { cancel(); running.Wait() }
-	x.cluster.TB().Cleanup(end)
+	env.cluster.TB().Cleanup(end)
 	return end
 }
 
 // newSession opens a session with its own client. The session is closed at the end
 // of the run.
-func (x *runEnv) newSession() (*session.Session, *client.Client) {
-	cl := x.newClient()
-	s, err := session.Open(x.ctx, cl, session.TTL(appTTL))
-	x.noError(err)
-	x.cluster.TB().Cleanup(func() { s.Close() })
+func (env *runEnv) newSession() (*session.Session, *client.Client) {
+	cl := env.newClient()
+	s, err := session.Open(env.ctx, cl, session.TTL(appTTL))
+	env.noError(err)
+	env.cluster.TB().Cleanup(func() { s.Close() })
 	return s, cl
 }
 
@@ -86,16 +86,16 @@ func poll(problem func() string) error {
 }
 
 // watchApp maintains a copy of a directory with a watch.
-func (x *runEnv) watchApp() sampleApp {
-	cl := x.newClient()
-	set := func(name, value string) { x.must(cl.Set(x.ctx, appDir+"/"+name, []byte(value))) }
+func (env *runEnv) watchApp() sampleApp {
+	cl := env.newClient()
+	set := func(name, value string) { env.must(cl.Set(env.ctx, appDir+"/"+name, []byte(value))) }
 	set("kept", "before")
 	set("changed", "before")
 	set("deleted", "before")
 	var mu sync.Mutex   // guards the variables below
 	var events []string // since the resync
 	copied := map[string]string{}
-	x.background(func(ctx context.Context) {
+	env.background(func(ctx context.Context) {
 		resynced := client.Resynced(func(from, to int64) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -121,7 +121,7 @@ func (x *runEnv) watchApp() sampleApp {
 		changeStore: func() {
 			set("changed", "lost")
 			set("new", "lost")
-			x.must(cl.Del(x.ctx, appDir+"/deleted"))
+			env.must(cl.Del(env.ctx, appDir+"/deleted"))
 		},
 		verify: func() (string, error) {
 			want := map[string]string{}
@@ -144,11 +144,11 @@ func (x *runEnv) watchApp() sampleApp {
 }
 
 // lockApp holds two locks. The backup has only one of them.
-func (x *runEnv) lockApp() sampleApp {
-	s, _ := x.newSession()
+func (env *runEnv) lockApp() sampleApp {
+	s, _ := env.newSession()
 	take := func(name string) *lock.Lock {
-		l, err := lock.Acquire(x.ctx, s, "told/"+name)
-		x.noError(err)
+		l, err := lock.Acquire(env.ctx, s, "told/"+name)
+		env.noError(err)
 		return l
 	}
 	locks := []*lock.Lock{take("early")}
@@ -158,7 +158,7 @@ func (x *runEnv) lockApp() sampleApp {
 		verify: func() (string, error) {
 			var lines []string
 			for _, l := range locks {
-				ctx, cancel := context.WithTimeout(x.ctx, appRecoveryLimit)
+				ctx, cancel := context.WithTimeout(env.ctx, appRecoveryLimit)
 				defer cancel()
 				if err := poll(func() string {
 					if l.Valid() || l.Context().Err() == nil {
@@ -187,14 +187,14 @@ func (x *runEnv) lockApp() sampleApp {
 }
 
 // electionApp leads an election, which another client observes.
-func (x *runEnv) electionApp() sampleApp {
-	s, _ := x.newSession()
-	observer := x.newClient()
+func (env *runEnv) electionApp() sampleApp {
+	s, _ := env.newSession()
+	observer := env.newClient()
 	var mu sync.Mutex // guards the variables below
 	var terms []int64
 	var ends []error
 	var observed election.Leader
-	x.background(func(ctx context.Context) {
+	env.background(func(ctx context.Context) {
 		_ = election.Run(ctx, s, "told/leader", "me", func(ctx context.Context, l *election.Leadership) error {
 			mu.Lock()
 			terms = append(terms, l.Term())
@@ -206,7 +206,7 @@ func (x *runEnv) electionApp() sampleApp {
 			return nil
 		})
 	})
-	x.background(func(ctx context.Context) {
+	env.background(func(ctx context.Context) {
 		for l, err := range election.Observe(ctx, observer, "told/leader") {
 			if err == nil {
 				mu.Lock()
@@ -239,13 +239,13 @@ func (x *runEnv) electionApp() sampleApp {
 }
 
 // flagsApp keeps flags in memory.
-func (x *runEnv) flagsApp() sampleApp {
-	cl := x.newClient()
-	set := func(name, value string) { x.must(cl.Set(x.ctx, flags.Dir+"/"+name, []byte(value))) }
+func (env *runEnv) flagsApp() sampleApp {
+	cl := env.newClient()
+	set := func(name, value string) { env.must(cl.Set(env.ctx, flags.Dir+"/"+name, []byte(value))) }
 	set("changed", "before")
-	f, err := flags.Open(x.ctx, cl, "told", flags.Config{TTL: appTTL})
-	x.noError(err)
-	x.cluster.TB().Cleanup(func() { f.Close() })
+	f, err := flags.Open(env.ctx, cl, "told", flags.Config{TTL: appTTL})
+	env.noError(err)
+	env.cluster.TB().Cleanup(func() { f.Close() })
 	changed, added := f.String("changed", "none"), f.String("added", "none")
 	return sampleApp{
 		name:        "flags",
@@ -263,20 +263,20 @@ func (x *runEnv) flagsApp() sampleApp {
 
 // registryApp watches a service. One of its instances dies with the old
 // cluster, and another one joins after the backup.
-func (x *runEnv) registryApp() sampleApp {
+func (env *runEnv) registryApp() sampleApp {
 	join := func(addr string) *client.Client {
-		s, cl := x.newSession()
-		if _, err := registry.Join(x.ctx, s, "told", registry.Instance{Addr: addr}); err != nil {
-			x.cluster.TB().Fatalf("%v", err)
+		s, cl := env.newSession()
+		if _, err := registry.Join(env.ctx, s, "told", registry.Instance{Addr: addr}); err != nil {
+			env.cluster.TB().Fatalf("%v", err)
 		}
 		return cl
 	}
 	dies := join("dies:1") // the oldest instance, which monitors all others
 	join("lives:1")
-	observer := x.newClient()
+	observer := env.newClient()
 	var mu sync.Mutex // guards addrs
 	var addrs []string
-	x.background(func(ctx context.Context) {
+	env.background(func(ctx context.Context) {
 		for set, err := range registry.Watch(ctx, observer, "told") {
 			if err != nil {
 				return
@@ -294,7 +294,7 @@ func (x *runEnv) registryApp() sampleApp {
 		changeStore: func() {
 			join("joins:1")
 			dies.Close() // its session can't be closed anymore and must expire
-			x.appClients = slices.DeleteFunc(x.appClients, func(cl *client.Client) bool { return cl == dies })
+			env.appClients = slices.DeleteFunc(env.appClients, func(cl *client.Client) bool { return cl == dies })
 		},
 		verify: func() (string, error) {
 			want := []string{"joins:1", "lives:1"}
@@ -311,25 +311,25 @@ func (x *runEnv) registryApp() sampleApp {
 }
 
 // ringApp follows a ring that gets a new node after the backup.
-func (x *runEnv) ringApp() sampleApp {
-	cl := x.newClient()
+func (env *runEnv) ringApp() sampleApp {
+	cl := env.newClient()
 	f := &hashring.File{}
 	err := f.Add("one", hashring.Spec{Addr: "one:1"})
 	if err == nil {
-		_, err = hashring.Create(x.ctx, cl, "told", f)
+		_, err = hashring.Create(env.ctx, cl, "told", f)
 	}
 	var live *hashring.Live
 	if err == nil {
-		live, err = hashring.Open(x.ctx, cl, "told", hashring.Config{})
+		live, err = hashring.Open(env.ctx, cl, "told", hashring.Config{})
 	}
-	x.noError(err)
-	x.cluster.TB().Cleanup(func() { live.Close() })
+	env.noError(err)
+	env.cluster.TB().Cleanup(func() { live.Close() })
 	before := live.Epoch()
 	return sampleApp{
 		name: "ring",
 		changeStore: func() {
-			x.must(hashring.Edit(x.ctx, cl, "told", func(f *hashring.File) error { return f.Add("lost", hashring.Spec{Addr: "lost:1"}) }))
-			x.await("the ring has its new node", func() bool { return live.Ring().Node("lost") != nil })
+			env.must(hashring.Edit(env.ctx, cl, "told", func(f *hashring.File) error { return f.Add("lost", hashring.Spec{Addr: "lost:1"}) }))
+			env.await("the ring has its new node", func() bool { return live.Ring().Node("lost") != nil })
 		},
 		verify: func() (string, error) {
 			err := poll(func() string {

@@ -40,35 +40,35 @@ type progressDisplay struct {
 	sparkAt time.Duration
 }
 
-// newProgressDisplay returns a live that writes to stdout, or to stderr if stdout is used for
-// JSON.
+// newProgressDisplay returns a progressDisplay that writes to stdout, or to stderr if stdout is
+// used for JSON.
 func (c *command) newProgressDisplay(flags *drillFlags) *progressDisplay {
-	l := &progressDisplay{out: c.Stdout, title: fmt.Sprintf("%d nodes", flags.nodes)}
+	pd := &progressDisplay{out: c.Stdout, title: fmt.Sprintf("%d nodes", flags.nodes)}
 	to := c.Out
 	if c.Format == cli.FormatJSON {
-		l.out = bufio.NewWriter(c.Stderr)
+		pd.out = bufio.NewWriter(c.Stderr)
 		to = c.Stderr
 	}
 	if f, ok := to.(*os.File); ok {
-		l.terminal = cli.IsTerminal(f) && c.Getenv("TERM") != "dumb"
+		pd.terminal = cli.IsTerminal(f) && c.Getenv("TERM") != "dumb"
 	}
 	if flags.seed != 0 {
-		l.title += ", seed " + flags.seed.String()
+		pd.title += ", seed " + flags.seed.String()
 	}
 	switch {
 	case flags.period != 0:
-		l.title += ", for " + flags.period.String()
+		pd.title += ", for " + flags.period.String()
 	case len(flags.names) > 0:
 		// A name that is given twice runs only once.
-		l.total = len(slices.Compact(slices.Sorted(slices.Values(flags.names))))
+		pd.total = len(slices.Compact(slices.Sorted(slices.Values(flags.names))))
 	default:
 		for _, d := range c.runner.List() {
 			if d.Missing == "" {
-				l.total++
+				pd.total++
 			}
 		}
 	}
-	return l
+	return pd
 }
 
 // progress shows the current state. It is the callback drill.Options.Progress.

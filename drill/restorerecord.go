@@ -10,12 +10,12 @@ import (
 	"github.com/doozer-store/doozer/drill/testbed"
 )
 
-// restoreRecord describes a restore during a run. All changes after rev were lost, and
+// restoreRecord describes a restore during a run. It has discarded all changes after rev, and
 // the revs of the restored store are higher by offset.
 //
-// The checks treat such a run as one continuous history. adjust converts the
-// evidence: it subtracts offset from the revs of the restored store, treats lost
-// writes as failed, and drops reads that may have returned lost data.
+// The checks treat such a run as one continuous history. adjust converts the data of the run: it
+// subtracts offset from the revs of the restored store, treats discarded writes as failed, and
+// drops reads that may have returned discarded data.
 type restoreRecord struct {
 	first  *testbed.Node // node that was restored
 	epoch  uint64
@@ -38,7 +38,7 @@ const impossibleRev = math.MaxInt64 / 4
 // restored store. It is lower than the rev of any file.
 const beforeRestore = -1
 
-// isDiscarded reports whether a rev of the old store was lost.
+// isDiscarded reports whether the restore has discarded a rev of the old store.
 func (r *restoreRecord) isDiscarded(rev int64) bool { return rev > r.rev && rev < r.offset }
 
 // normalize converts a rev of either store to a rev of the continuous history.
@@ -79,7 +79,7 @@ func (r *restoreRecord) timelineOf(rev int64) int64 {
 
 // checkServed returns an error if a rival served a client, or if the old store
 // served a client that had already reached the restored one. It must be called
-// before adjust changes the evidence.
+// before adjust changes e.
 func (r *restoreRecord) checkServed(e *runData) error {
 	var p check.Problems
 	reached := map[string]bool{}
@@ -149,7 +149,7 @@ func (r *restoreRecord) adjust(e *runData, isPinned func(check.Op) bool) {
 	}
 }
 
-// adjustWrite converts a write that the restore may have lost.
+// adjustWrite converts a write that the restore may have discarded.
 func (r *restoreRecord) adjustWrite(o check.Op) check.Op {
 	if o.Outcome == check.Unknown || o.Outcome == check.OK && !r.isDiscarded(o.Rev) {
 		o.Rev = r.normalize(o.Rev)
@@ -176,7 +176,7 @@ func (r *restoreRecord) adjustNew(o check.Op) check.Op {
 	return o
 }
 
-// adjustEvents removes lost events.
+// adjustEvents removes discarded events.
 func (r *restoreRecord) adjustEvents(list []check.Event) []check.Event {
 	var left []check.Event
 	for _, ev := range list {
@@ -188,9 +188,9 @@ func (r *restoreRecord) adjustEvents(list []check.Event) []check.Event {
 	return left
 }
 
-// adjustRecording truncates the recording of a watch at the first lost rev. The
-// recording of a mirror continues. The mirror's copy can't be checked at lost revs,
-// but it must not keep any lost data.
+// adjustRecording truncates the recording of a watch at the first discarded rev. The
+// recording of a mirror continues. The mirror's copy can't be checked at discarded revs,
+// but it must not keep any discarded data.
 func (r *restoreRecord) adjustRecording(w *recording) {
 	var items []check.Item
 	before := w.From < r.offset

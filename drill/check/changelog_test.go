@@ -17,7 +17,7 @@ var sampleLog = []Event{
 	withID("5", set("/h/b", "b5", 5)),
 }
 
-func ledger(t *testing.T, log []Event) *ChangeLog {
+func changeLog(t *testing.T, log []Event) *ChangeLog {
 	t.Helper()
 	l, err := NewChangeLog(log)
 	if err != nil {
@@ -30,9 +30,9 @@ func TestMerge(t *testing.T) {
 	other := append([]Event{}, sampleLog...)
 	other[4] = withID("9", set("/h/b", "b9", 4))
 	for name, c := range map[string]struct {
-		stretches []WatchSegment
-		holes     int
-		want      string
+		segments []WatchSegment
+		holes    int
+		want     string
 	}{
 		"one":                       {[]WatchSegment{{"x", sampleLog}}, 0, ""},
 		"two that overlap":          {[]WatchSegment{{"x", sampleLog[:4]}, {"y", sampleLog[1:]}}, 0, ""},
@@ -44,7 +44,7 @@ func TestMerge(t *testing.T) {
 		"canary: a rev given twice": {[]WatchSegment{{"x", append(sampleLog[:5:5], sampleLog[4])}}, 0, "two changes at rev 4 of /h/b"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			log, holes, err := Merge(c.stretches, "/s/*", nil, 0)
+			log, holes, err := Merge(c.segments, "/s/*", nil, 0)
 			must(t, err, c.want)
 			if len(holes) != c.holes {
 				t.Errorf("holes %v", holes)
@@ -56,8 +56,8 @@ func TestMerge(t *testing.T) {
 	}
 }
 
-func TestLedgerAt(t *testing.T) {
-	l := ledger(t, sampleLog)
+func TestChangeLogAt(t *testing.T) {
+	l := changeLog(t, sampleLog)
 	for _, c := range []struct {
 		path           string
 		rev, is, after int64
@@ -90,7 +90,7 @@ func get(path string, rev int64, call, ret int) Op {
 }
 
 func TestSerial(t *testing.T) {
-	l := ledger(t, sampleLog)
+	l := changeLog(t, sampleLog)
 	w := func(id, path string, rev int64, out Outcome, call, ret int) Op {
 		return during(Op{Kind: Write, ID: id, Path: path, Rev: rev, Outcome: out}, call, ret)
 	}
@@ -177,12 +177,12 @@ func TestApplied(t *testing.T) {
 		"canary: create of an existing file": {with(4, func(o *Op) { o.Kind, o.If = CAS, 2 }), sampleLog, "its condition did not hold"},
 		"canary: from nowhere":               {good[:4], sampleLog, "no caller wrote rev 5"},
 	} {
-		t.Run(name, func(t *testing.T) { must(t, ExactlyOnce(c.ops, ledger(t, c.log), "/h"), c.want) })
+		t.Run(name, func(t *testing.T) { must(t, ExactlyOnce(c.ops, changeLog(t, c.log), "/h"), c.want) })
 	}
 }
 
 func TestAnswers(t *testing.T) {
-	l := ledger(t, sampleLog)
+	l := changeLog(t, sampleLog)
 	for name, c := range map[string]struct {
 		op   Op
 		want string
@@ -208,8 +208,8 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// TestTwins compares Linearizable and Serial, which share little code, on the same
-// random histories of one path. Serial must reject every history that Linearizable
+// TestTwins compares Linearizable and Serializable, which share little code, on the same
+// random histories of one path. Serializable must reject every history that Linearizable
 // rejects.
 func TestTwins(t *testing.T) {
 	refused := 0
@@ -224,12 +224,12 @@ func TestTwins(t *testing.T) {
 			}
 		}
 		one := Linearizable(ops, 0x7fffffffff) != nil
-		two := Serializable(ops, ledger(t, log)) != nil
+		two := Serializable(ops, changeLog(t, log)) != nil
 		if one && !two {
-			t.Errorf("seed %d: Linearizable rejects it, Serial does not", seed)
+			t.Errorf("seed %d: Linearizable rejects it, Serializable does not", seed)
 		}
 		if seed%2 == 0 && two {
-			t.Errorf("seed %d: a valid history was rejected: %v", seed, Serializable(ops, ledger(t, log)))
+			t.Errorf("seed %d: a valid history was rejected: %v", seed, Serializable(ops, changeLog(t, log)))
 		}
 		if one {
 			refused++

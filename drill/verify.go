@@ -16,7 +16,7 @@ type runData struct {
 	rev      int64 // final rev, on which the nodes agreed
 	keptRevs int64 // number of revs that the nodes keep
 	hasApps  bool  // there are sessions that the load does not use
-	// trees holds the final files of each node, and windows its history.
+	// trees holds the final files of each node, and histories its history.
 	trees     map[string][]check.Event
 	histories map[string][]check.Event
 }
@@ -24,9 +24,8 @@ type runData struct {
 // porcupineLimit bounds the search for a linearizable order.
 const porcupineLimit = 60 * time.Second
 
-// runChecks runs the checks. holes lists revs that no watch recorded. If it is not
-// empty, the recorded history is incomplete: verdict returns no checks, and the run
-// is invalid.
+// runChecks runs the checks. holes lists revs that no watch recorded. If it is not empty, the
+// recorded history is incomplete: runChecks returns no checks, and the run is invalid.
 func (e *runData) runChecks() (checks []Check, holes []int64) {
 	add := func(name string, err error, format string, args ...any) {
 		c := Check{Name: name, OK: err == nil, Detail: fmt.Sprintf(format, args...)}
@@ -52,12 +51,12 @@ func (e *runData) runChecks() (checks []Check, holes []int64) {
 		return checks, nil
 	}
 	add("serializable", check.Serializable(e.ops, l), "%d operations on all paths are consistent with the order of the log", len(e.ops))
-	writes, lost := 0, 0
+	writes, unknown := 0, 0
 	for _, o := range e.ops {
 		if o.Writes() {
 			writes++
 			if o.Outcome == check.Unknown {
-				lost++
+				unknown++
 			}
 		}
 	}
@@ -65,7 +64,7 @@ func (e *runData) runChecks() (checks []Check, holes []int64) {
 	if e.hasApps {
 		own = own[:1]
 	}
-	add("exactly once", check.ExactlyOnce(e.ops, l, own...), "%d writes, %d of unknown outcome: each was applied completely and once, or not at all", writes, lost)
+	add("exactly once", check.ExactlyOnce(e.ops, l, own...), "%d writes, %d of unknown outcome: each was applied completely and once, or not at all", writes, unknown)
 	add("answers", check.Answers(e.ops, l, e.recent()), "local reads, reads of past revs and failed conditions agree with the log")
 	add("watches", e.watches(l), "%d watches", len(e.watched))
 	add("equal nodes", e.equal(l), "%d nodes have the same files and the same history", len(e.trees))
@@ -109,7 +108,7 @@ func (e *runData) watches(l *check.ChangeLog) error {
 	return nil
 }
 
-// equal compares the files and the history of each node with the ledger.
+// equal compares the files and the history of each node with the committed log.
 func (e *runData) equal(l *check.ChangeLog) error {
 	var p check.Problems
 	for name, files := range e.trees {

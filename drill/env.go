@@ -30,8 +30,8 @@ type clusterSettings struct {
 	tmpfsNodes int
 }
 
-// runEnv holds a cluster, the current faults and the functions that heal them. Only
-// the run's goroutine uses it.
+// runEnv is what the steps of a run work with: the cluster, its load, the current faults and the
+// functions that heal them. Only the run's goroutine uses it.
 type runEnv struct {
 	ctx      context.Context
 	cluster  *testbed.Cluster
@@ -49,42 +49,42 @@ type runEnv struct {
 	phases []phase
 	undo   []func() // called in reverse order
 	checks []Check  // results of steps
-	// down contains the names of the nodes that can't serve. cut contains {from,
-	// to} if traffic from one node to the other is blocked. clientsCutOff means
-	// that clients can't reach any node.
-	down          map[string]bool
-	cut           map[[2]string]bool
+	// down contains the names of the nodes that can't serve.
+	down map[string]bool
+	// cut contains {from, to} if traffic from one node to the other is blocked.
+	cut map[[2]string]bool
+	// clientsCutOff is set while clients can't reach any node.
 	clientsCutOff bool
 	// lastLeader is the result of the last call to leader.
 	lastLeader *testbed.Node
 	// lastRestore is set after the cluster was restored from a backup or recovered
 	// from one node.
 	lastRestore *restoreRecord
-	// appClients are the clients that companions opened. After a restore,
+	// appClients are the clients that the sample apps opened. After a restore,
 	// they must receive the new timeline.
 	appClients []*client.Client
 }
 
 // addFault records a fault. heal calls undo to end it.
-func (x *runEnv) addFault(kind string, undo func(), format string, args ...any) {
-	i := len(x.faults)
-	x.faults = append(x.faults, Fault{Kind: kind, What: fmt.Sprintf(format, args...), From: x.now()})
-	x.log("fault: %s", x.faults[i].What)
-	x.meter.setFault(x.currentFaults())
-	x.beginPhase()
-	x.undo = append(x.undo, func() {
+func (env *runEnv) addFault(kind string, undo func(), format string, args ...any) {
+	i := len(env.faults)
+	env.faults = append(env.faults, Fault{Kind: kind, What: fmt.Sprintf(format, args...), From: env.now()})
+	env.log("fault: %s", env.faults[i].What)
+	env.meter.setFault(env.currentFaults())
+	env.beginPhase()
+	env.undo = append(env.undo, func() {
 		if undo != nil {
 			undo()
 		}
-		x.faults[i].To = x.now()
-		x.meter.setFault(x.currentFaults())
+		env.faults[i].To = env.now()
+		env.meter.setFault(env.currentFaults())
 	})
 }
 
 // currentFaults describes the current faults. It returns "" while there are no faults.
-func (x *runEnv) currentFaults() string {
+func (env *runEnv) currentFaults() string {
 	var all []string
-	for _, f := range x.faults {
+	for _, f := range env.faults {
 		if f.To == 0 {
 			all = append(all, f.What)
 		}
@@ -93,100 +93,100 @@ func (x *runEnv) currentFaults() string {
 }
 
 // heal ends all faults.
-func (x *runEnv) heal() {
-	for len(x.undo) > 0 {
-		last := x.undo[len(x.undo)-1]
-		x.undo = x.undo[:len(x.undo)-1]
+func (env *runEnv) heal() {
+	for len(env.undo) > 0 {
+		last := env.undo[len(env.undo)-1]
+		env.undo = env.undo[:len(env.undo)-1]
 		last()
 	}
-	clear(x.down)
-	clear(x.cut)
-	x.clientsCutOff = false
-	x.beginPhase()
-	x.log("healed")
+	clear(env.down)
+	clear(env.cut)
+	env.clientsCutOff = false
+	env.beginPhase()
+	env.log("healed")
 }
 
 // addCheck records the result of a check.
-func (x *runEnv) addCheck(name string, err error, format string, args ...any) {
+func (env *runEnv) addCheck(name string, err error, format string, args ...any) {
 	c := Check{Name: name, OK: err == nil, Detail: fmt.Sprintf(format, args...)}
 	if err != nil {
 		c.Detail = err.Error()
 	}
-	x.checks = append(x.checks, c)
+	env.checks = append(env.checks, c)
 }
 
 // wait waits while the load continues. It fails the run if the context is canceled.
-func (x *runEnv) wait(d time.Duration) { x.noError(sleep.For(x.ctx, d)) }
+func (env *runEnv) wait(d time.Duration) { env.noError(sleep.For(env.ctx, d)) }
 
 // noError fails the run if err is not nil. It is for calls that no fault affects.
-func (x *runEnv) noError(err error) {
-	x.cluster.TB().Helper()
+func (env *runEnv) noError(err error) {
+	env.cluster.TB().Helper()
 	if err != nil {
-		x.cluster.TB().Fatalf("%v", err)
+		env.cluster.TB().Fatalf("%v", err)
 	}
 }
 
 // must is noError for a call that also returns a rev.
-func (x *runEnv) must(_ int64, err error) {
-	x.cluster.TB().Helper()
-	x.noError(err)
+func (env *runEnv) must(_ int64, err error) {
+	env.cluster.TB().Helper()
+	env.noError(err)
 }
 
 // waitRandom waits for a random time up to most, so that faults hit nodes at any
 // point in their work.
-func (x *runEnv) waitRandom(most time.Duration) {
-	x.wait(time.Duration(x.rand.Int64N(int64(most)) + 1))
+func (env *runEnv) waitRandom(most time.Duration) {
+	env.wait(time.Duration(env.rand.Int64N(int64(most)) + 1))
 }
 
 // leaderWait bounds the wait for a leader. During a fault there may be no leader.
 const leaderWait = 3 * time.Second
 
 // leader returns the current leader, or a random node if there is no leader.
-func (x *runEnv) leader() *testbed.Node {
-	x.lastLeader = x.cluster.LeaderWithin(leaderWait)
-	if x.lastLeader != nil {
-		return x.lastLeader
+func (env *runEnv) leader() *testbed.Node {
+	env.lastLeader = env.cluster.LeaderWithin(leaderWait)
+	if env.lastLeader != nil {
+		return env.lastLeader
 	}
-	all := x.cluster.Nodes()
-	return all[x.rand.IntN(len(all))]
+	all := env.cluster.Nodes()
+	return all[env.rand.IntN(len(all))]
 }
 
 // label returns the name of n, and whether it was the leader at the last call to
 // leader.
-func (x *runEnv) label(n *testbed.Node) string {
-	if n == x.lastLeader {
+func (env *runEnv) label(n *testbed.Node) string {
+	if n == env.lastLeader {
 		return n.Name + " (leader)"
 	}
 	return n.Name
 }
 
 // follower returns a random node that is not the leader.
-func (x *runEnv) follower() *testbed.Node {
-	o := x.cluster.Others(x.leader())
-	return o[x.rand.IntN(len(o))]
+func (env *runEnv) follower() *testbed.Node {
+	o := env.cluster.Others(env.leader())
+	return o[env.rand.IntN(len(o))]
 }
 
 // randomNodes returns n nodes in random order. They may include the leader.
-func (x *runEnv) randomNodes(n int) []*testbed.Node {
-	x.leader()
-	all := x.cluster.Nodes()
+func (env *runEnv) randomNodes(n int) []*testbed.Node {
+	env.leader()
+	all := env.cluster.Nodes()
 	var out []*testbed.Node
-	for _, i := range x.rand.Perm(len(all))[:n] {
+	for _, i := range env.rand.Perm(len(all))[:n] {
 		out = append(out, all[i])
 	}
 	return out
 }
 
 // majority returns the number of nodes that form a majority.
-func (x *runEnv) majority() int { return len(x.cluster.Nodes())/2 + 1 }
+func (env *runEnv) majority() int { return len(env.cluster.Nodes())/2 + 1 }
 
 // mustServe reports whether the cluster must be able to serve clients. This
 // requires that clients can reach it, and that a majority of nodes are connected,
 // directly or through each other.
-func (x *runEnv) mustServe() bool {
-	for _, n := range x.cluster.Nodes() {
-		if !x.down[n.Name] && len(x.connectedTo(n)) >= x.majority() {
-			return !x.clientsCutOff
+func (env *runEnv) mustServe() bool {
+	for _, n := range env.cluster.Nodes() {
+		if !env.down[n.Name] && len(env.connectedTo(n)) >= env.majority() {
+			return !env.clientsCutOff
 		}
 	}
 	return false
@@ -194,13 +194,13 @@ func (x *runEnv) mustServe() bool {
 
 // connectedTo returns n and the running nodes to which it has a path. A link counts
 // only if both directions work, as TCP requires.
-func (x *runEnv) connectedTo(n *testbed.Node) []*testbed.Node {
+func (env *runEnv) connectedTo(n *testbed.Node) []*testbed.Node {
 	found := []*testbed.Node{n}
 	for i := 0; i < len(found); i++ {
 		from := found[i].Name
-		for _, to := range x.cluster.Nodes() {
-			cut := x.cut[[2]string{from, to.Name}] || x.cut[[2]string{to.Name, from}]
-			if !cut && !x.down[to.Name] && !slices.Contains(found, to) {
+		for _, to := range env.cluster.Nodes() {
+			cut := env.cut[[2]string{from, to.Name}] || env.cut[[2]string{to.Name, from}]
+			if !cut && !env.down[to.Name] && !slices.Contains(found, to) {
 				found = append(found, to)
 			}
 		}
@@ -215,23 +215,23 @@ const overlap = 150 * time.Millisecond
 
 // checkServing waits until writes that began after the fault have succeeded, if the
 // cluster must be able to serve clients.
-func (x *runEnv) checkServing() {
-	if !x.mustServe() {
+func (env *runEnv) checkServing() {
+	if !env.mustServe() {
 		return
 	}
-	x.await("writes continue while a majority is connected: "+x.currentFaults(), func() bool { return x.load.writesSinceFault.Load() > 0 })
-	x.wait(overlap)
-	x.addCheck("serves", nil, "writes continued: %s", x.currentFaults())
+	env.await("writes continue while a majority is connected: "+env.currentFaults(), func() bool { return env.load.writesSinceFault.Load() > 0 })
+	env.wait(overlap)
+	env.addCheck("serves", nil, "writes continued: %s", env.currentFaults())
 }
 
 // majorityListens reports whether a majority of nodes accept client connections.
-func (x *runEnv) majorityListens() bool {
+func (env *runEnv) majorityListens() bool {
 	n := 0
-	for _, node := range x.cluster.Nodes() {
+	for _, node := range env.cluster.Nodes() {
 		if c, err := net.DialTimeout("tcp", node.Listen(), time.Second); err == nil {
 			c.Close()
 			n++
 		}
 	}
-	return n >= x.majority()
+	return n >= env.majority()
 }

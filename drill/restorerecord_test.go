@@ -8,7 +8,7 @@ import (
 	"github.com/doozer-store/doozer/drill/check"
 )
 
-// TestRestored converts the evidence of a run with a restore that kept 10 revs.
+// TestRestored converts the data of a run with a restore that kept 10 revs.
 func TestRestored(t *testing.T) {
 	const up = 1000
 	r := &restoreRecord{rev: 10, offset: up, safeUntil: 1 * time.Second, start: 3 * time.Second, allJoined: 5 * time.Second}
