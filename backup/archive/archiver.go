@@ -49,8 +49,8 @@ type Archiver struct {
 	confirmed  atomic.Pointer[time.Time]
 	goodBackup atomic.Pointer[string] // its path; nil if the last backup has failed
 
-	// newest is the path of the newest backup. made is its creation time by the
-	// monotonic clock. Only the goroutine of backups uses them.
+	// newest is the path of the newest backup. newestMadeAt is its creation time by the monotonic
+	// clock. Only the goroutine of makeBackups uses them.
 	newest       string
 	newestMadeAt time.Time
 	// verified is the path of the last backup that this goroutine has tried to load.
@@ -90,7 +90,7 @@ func (a *Archiver) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		if !errors.Is(err, client.ErrTooLate) { // the next session logs the reason
+		if !errors.Is(err, client.ErrTooLate) { // the next attempt logs the reason
 			text := err.Error()
 			if wholefile.NoRoom(err) {
 				text += ": free some space there"

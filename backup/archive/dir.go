@@ -29,7 +29,7 @@ type Backup struct {
 	backup.Header
 }
 
-// changeFile is a change file.
+// changeFile describes a file with changes, as Open has found it.
 type changeFile struct {
 	path string
 	info fs.FileInfo // of the file before it was read
@@ -247,7 +247,7 @@ func (d *Dir) continuesAfter(rev int64) bool {
 		slices.ContainsFunc(d.changeFiles, func(c changeFile) bool { return c.From > rev+1 })
 }
 
-// Exclude excludes a backup from plans because it can't be loaded; err is the
+// Exclude keeps a backup out of all plans because it can't be loaded; err is the
 // reason.
 func (d *Dir) Exclude(b Backup, err error) {
 	d.Backups = slices.DeleteFunc(d.Backups, func(other Backup) bool { return other.Path == b.Path })

@@ -1,5 +1,6 @@
-// Package archive (internal to doozer) maintains a continuous backup of a store, from which
-// the store can be restored to any rev. It implements 'doozer archive' and 'doozerd restore'.
+// Package archive (internal to doozer) maintains a continuous backup of a store, from which the
+// store can be restored to any rev, that is, to the state after any write. It implements 'doozer
+// archive' and 'doozerd restore'.
 //
 // An [Archiver] writes an archive. [Open] reads one, and [Dir.Plan] determines which of
 // its files are needed to restore a [Target].

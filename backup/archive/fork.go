@@ -71,7 +71,7 @@ func (f fingerprint) contradicts(g fingerprint) bool {
 	return f.Epoch == g.Epoch && f.Time > g.Time
 }
 
-// fileFingerprint is a change that the history of a file has.
+// fileFingerprint is the fingerprint of a change, and the file whose history has that change.
 type fileFingerprint struct {
 	fingerprint
 	path string
@@ -109,8 +109,8 @@ func (d *Dir) checkForks() error {
 	return nil
 }
 
-// fingerprintsAround returns what the files show about rev besides their fingerprints: its change in
-// each file that continues after it, and the times of earlier backups.
+// fingerprintsAround returns what the files show about rev besides their stored fingerprints: its
+// change in each file that continues after it, and the times of earlier backups.
 func (d *Dir) fingerprintsAround(rev int64) (list []fileFingerprint) {
 	for i := range d.changeFiles {
 		if c := &d.changeFiles[i]; c.From <= rev && rev <= c.to && rev != c.newest.Rev {

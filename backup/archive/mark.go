@@ -100,7 +100,7 @@ func (r *recorder) confirm(ctx context.Context) error {
 		if err != nil {
 			continue
 		}
-		if rev < previous { // the next session compares the store with the archive
+		if rev < previous { // the next attempt compares the store with the archive
 			return fmt.Errorf("the store has returned from rev %d to rev %d", previous, rev)
 		}
 		previous = rev

@@ -72,8 +72,8 @@ func (d *Dir) planFromHistory(b Backup, t Target) (*Plan, error) {
 	return &Plan{Backup: b, Target: t, dir: d}, nil
 }
 
-// checkNothingAfter returns an error if a file may have changes after rev to, the last readable rev.
-// Such a file is damaged, or lies behind a hole.
+// checkNothingAfter returns an error if a file may have changes after rev to, the last readable
+// rev. Such a file is damaged, or lies behind a hole.
 func (d *Dir) checkNothingAfter(to int64) error {
 	for _, f := range d.damagedFiles {
 		if f.rev > to {
