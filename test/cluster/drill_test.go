@@ -71,7 +71,7 @@ func TestEveryShape(t *testing.T) {
 }
 
 // maxTries limits how often an invalid drill is repeated with another seed. Each
-// time, Conduct also makes several attempts.
+// time, drill.Execute also makes several attempts.
 const maxTries = 3
 
 // drillOnce runs a drill until it is valid. If the machine is too busy for that, it
@@ -145,7 +145,7 @@ func scratch(t *testing.T, name string) string {
 	return dir
 }
 
-// TestDrillsAreRefused checks that Conduct rejects invalid options before it starts
+// TestDrillsAreRefused checks that drill.Execute rejects invalid options before it starts
 // anything.
 func TestDrillsAreRefused(t *testing.T) {
 	bin := programs.Doozerd(t)

@@ -62,11 +62,11 @@ func TestDrillCommands(t *testing.T) {
 		for turn, fault := range nodeFaults {
 			n := role.node(turn)
 			what := fmt.Sprintf("%s (%s) is %s", role.name, n.Name, fault.name)
-			witness := c.ClientAt(c.Others(n)[0])
+			observer := c.ClientAt(c.Others(n)[0])
 			before := h.sessions(h.store)
 			began := time.Now()
 			heal := fault.inject(c, n)
-			h.awaitHeartbeats(what, witness, before)
+			h.awaitHeartbeats(what, observer, before)
 			renewed := time.Since(began)
 			heal()
 			n.WaitReady()

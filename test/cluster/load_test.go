@@ -52,12 +52,12 @@ func startLoad(o loadOptions) *load {
 func (l *load) write(id int, cl *client.Client) {
 	own := fmt.Sprintf("%s/c/%d", loadDir, id)
 	var rev int64 // of the writer's own file
-	lost := false // rev is unknown
+	revUnknown := false
 	for n := 0; !l.stopped.Load(); n++ {
 		unique := fmt.Sprintf("%d.%d", id, n)
 		op := check.Op{Client: id, Path: own, Value: unique + strings.Repeat(".", max(0, l.valueSize-len(unique))), ID: "load " + unique}
 		switch {
-		case lost:
+		case revUnknown:
 			op = check.Op{Client: id, Kind: check.Read, Path: own}
 		case n%2 == 0:
 			op.Kind, op.If = check.CAS, rev
@@ -68,7 +68,7 @@ func (l *load) write(id int, cl *client.Client) {
 		op = testbed.Call(l.history, cl, l.timeout, op)
 		if op.Path == own {
 			rev = op.Rev
-			lost = op.Outcome != check.OK
+			revUnknown = op.Outcome != check.OK
 		}
 		if op.Outcome == check.OK && op.Writes() {
 			l.written.Add(1)

@@ -26,7 +26,7 @@ type randomWriters struct {
 	failed    atomic.Pointer[error]
 }
 
-func startStorm(r *rand.Rand, cs []*client.Client, writers int, changes int64) *randomWriters {
+func startRandomWriters(r *rand.Rand, cs []*client.Client, writers int, changes int64) *randomWriters {
 	s := &randomWriters{}
 	s.remaining.Store(changes)
 	for i := range writers {
@@ -101,7 +101,7 @@ func TestWatchStorm(t *testing.T) {
 		ws = append(ws, watch(t, cs[i%len(cs)], glob, client.From(1)))
 	}
 	start := time.Now()
-	s := startStorm(r, cs, 64, changes)
+	s := startRandomWriters(r, cs, 64, changes)
 	snap := watch(t, cs[0], "/s/*/3", client.Snapshot())
 	for i := range int64(3) {
 		s.await(t, changes*(i+1)/4)
@@ -122,7 +122,7 @@ func TestWatchStorm(t *testing.T) {
 	resume(t, r, cs, log)
 }
 
-// snapshotVerdict checks a watch that started with a snapshot during the storm.
+// snapshotVerdict checks a watch that started with a snapshot while the writers ran.
 func snapshotVerdict(t *testing.T, w *watcher, log []check.Event) {
 	t.Helper()
 	to := log[len(log)-1].Rev

@@ -21,8 +21,8 @@ func TestHoles(t *testing.T) {
 		t.Run(fmt.Sprint(memory/mib, "MiB"), func(t *testing.T) {
 			began := time.Now()
 			n := start(t, container(t, testedDoozerd(t), memory), 1)
-			f := &fullCluster{node: n, memory: memory, value: make([]byte, smallValue), watchdog: newWatchdog(t)}
-			f.watchdog.follow(n.Name, n.Pid())
+			f := &fullCluster{node: n, memory: memory, value: make([]byte, smallValue), monitor: newMemoryMonitor(t)}
+			f.monitor.follow(n.Name, n.Pid())
 			large := make([]byte, mib)
 			_, err := f.create(largeFiles, largeFile, large)
 			f.check(err)

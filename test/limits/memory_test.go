@@ -99,18 +99,18 @@ func TestMemory(t *testing.T) {
 type fullCluster struct {
 	*node // the first leader, which gets the calls
 
-	doozerd  string
-	memory   int64 // of each node, in bytes
-	value    []byte
-	files    int // with that value
-	watchdog *memoryMonitor
-	lock     *lock.Lock
+	doozerd string
+	memory  int64 // of each node, in bytes
+	value   []byte
+	files   int // with that value
+	monitor *memoryMonitor
+	lock    *lock.Lock
 }
 
 func startFull(t *testing.T, doozerd string, memory int64, value int) *fullCluster {
-	f := &fullCluster{node: start(t, doozerd, 3), doozerd: doozerd, memory: memory, value: make([]byte, value), watchdog: newWatchdog(t)}
+	f := &fullCluster{node: start(t, doozerd, 3), doozerd: doozerd, memory: memory, value: make([]byte, value), monitor: newMemoryMonitor(t)}
 	for _, n := range f.cluster.Nodes() {
-		f.watchdog.follow(n.Name, n.Pid())
+		f.monitor.follow(n.Name, n.Pid())
 	}
 	f.acquire()
 	return f
@@ -127,7 +127,7 @@ func (f *fullCluster) acquire() {
 
 // checkPeaks checks the memory that the processes have needed in a situation.
 func (f *fullCluster) checkPeaks(situation string, began time.Time) {
-	peaks := f.watchdog.takePeaks()
+	peaks := f.monitor.takePeaks()
 	var report []string
 	for _, name := range slices.Sorted(maps.Keys(peaks)) {
 		role := name

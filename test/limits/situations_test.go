@@ -196,10 +196,10 @@ func (f *fullCluster) forget() {
 	}
 }
 
-// startNode starts n under the watchdog, and waits until it serves.
+// startNode starts n under the monitor, and waits until it serves.
 func (f *fullCluster) startNode(n *testbed.Node) {
 	n.Start()
-	f.watchdog.follow(n.Name, n.Pid())
+	f.monitor.follow(n.Name, n.Pid())
 	f.awaitLog(n, "msg=serving")
 }
 
@@ -279,13 +279,13 @@ func (f *fullCluster) recover() {
 	f.runTool(args...)
 }
 
-// runTool runs a command of doozerd under the watchdog.
+// runTool runs a command of doozerd under the monitor.
 func (f *fullCluster) runTool(args ...string) {
 	var log strings.Builder
 	cmd := exec.CommandContext(f.ctx, f.doozerd, args...)
 	cmd.Stderr = &log
 	f.check(cmd.Start())
-	f.watchdog.follow(args[0], cmd.Process.Pid)
+	f.monitor.follow(args[0], cmd.Process.Pid)
 	if err := cmd.Wait(); err != nil {
 		f.t.Errorf("doozerd %s: %v: %.300s", args[0], err, &log)
 	}

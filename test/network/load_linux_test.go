@@ -131,11 +131,11 @@ func (l *load) finish() {
 	}
 
 	l.heal()
-	ledger := l.ledger()
+	changeLog := l.changeLog()
 	for name, err := range map[string]error{
 		"linearizable": check.Linearizable(ops, hangLimit),
-		"serializable": check.Serializable(ops, ledger),
-		"exactly once": check.ExactlyOnce(ops, ledger, loadDir),
+		"serializable": check.Serializable(ops, changeLog),
+		"exactly once": check.ExactlyOnce(ops, changeLog, loadDir),
 	} {
 		if err != nil {
 			l.t.Errorf("%s: %v", name, err)
@@ -144,14 +144,14 @@ func (l *load) finish() {
 	testbed.Eventually(l.t, hangLimit, "the watch has all changes", func() (bool, string) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		err := check.Watch(check.Stream{Glob: loadDir + "/*", From: 1, To: ledger.Rev(), Items: l.watched}, ledger.Log())
+		err := check.Watch(check.Stream{Glob: loadDir + "/*", From: 1, To: changeLog.Rev(), Items: l.watched}, changeLog.Log())
 		return err == nil, fmt.Sprint(err)
 	})
 }
 
-// ledger returns the committed log. The store forgets the heartbeats of a session, so each
+// changeLog returns the committed log. The store forgets the heartbeats of a session, so each
 // missing rev gets a change of a file that no caller reads.
-func (l *load) ledger() *check.ChangeLog {
+func (l *load) changeLog() *check.ChangeLog {
 	var log []check.Event
 	var rev int64
 	for e, err := range l.db.Log(l.t.Context(), "/**", client.From(1)) {
@@ -164,9 +164,9 @@ func (l *load) ledger() *check.ChangeLog {
 		log = append(log, testbed.EventOf(e))
 		rev = e.Rev
 	}
-	ledger, err := check.NewChangeLog(log)
+	changeLog, err := check.NewChangeLog(log)
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	return ledger
+	return changeLog
 }

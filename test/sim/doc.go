@@ -8,7 +8,7 @@
 //
 //   - Run simulates one seed. Config describes the run and Result counts what
 //     happened. An error is a violation.
-//   - Wrong makes the environment misbehave, to test the checks: the disk lies
+//   - Misbehavior makes the environment misbehave, to test the checks: the disk lies
 //     about syncs, reads skip the majority, watches lose events.
 //   - world holds the scheduled events, sorted by time, and runs them one by one.
 //     node is a machine, whose disk outlives its processes. net, disk, clock,

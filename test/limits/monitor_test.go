@@ -19,7 +19,7 @@ func ulimit(t *testing.T, doozerd string, memory int64) string {
 }
 
 // container is like ulimit, but shows doozerd the limit of a control group, in a private file
-// system. The machine's control groups don't change, so a watchdog has to enforce the limit.
+// system. The machine's control groups don't change, so a monitor has to enforce the limit.
 func container(t *testing.T, doozerd string, memory int64) string {
 	need.Program(t, "unshare")
 	inside := script(t, fmt.Sprintf("mount -t tmpfs none /sys/fs/cgroup\necho %d >/sys/fs/cgroup/memory.max\nexec '%s' \"$@\"", memory, doozerd))
@@ -47,8 +47,8 @@ type memoryMonitor struct {
 	peaks map[string]int64
 }
 
-// newWatchdog returns a watchdog that runs until the test ends.
-func newWatchdog(t *testing.T) *memoryMonitor {
+// newMemoryMonitor returns a monitor that runs until the test ends.
+func newMemoryMonitor(t *testing.T) *memoryMonitor {
 	w := &memoryMonitor{pids: map[string]int{}, peaks: map[string]int64{}}
 	every(t, 10*time.Millisecond, w.sample)
 	return w
