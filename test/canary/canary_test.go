@@ -14,10 +14,11 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/drill"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// TestPatchesFit checks, without building anything, that every patch applies and that
-// its tests or its drill exist.
+// TestPatchesFit checks, without building anything, that every patch applies and that its tests or
+// its drill exist. It runs in the first tier, so a change that makes a patch stale fails at once.
 func TestPatchesFit(t *testing.T) {
 	for _, c := range load(t) {
 		t.Run(c.name, func(t *testing.T) {
@@ -39,6 +40,7 @@ func TestPatchesFit(t *testing.T) {
 // TestCanaries applies one patch after another. They don't run in parallel, because
 // the tests have deadlines.
 func TestCanaries(t *testing.T) {
+	need.Tier(t, need.Long)
 	canaries := load(t)
 	caught := 0
 	for _, c := range canaries {
@@ -63,6 +65,7 @@ func TestCanaries(t *testing.T) {
 
 // TestControls checks that the same tests and drills pass without a patch.
 func TestControls(t *testing.T) {
+	need.Tier(t, need.Long)
 	controls := map[string]canary{} // by drill or package
 	for _, c := range load(t) {
 		name := cmp.Or(c.drill, c.pkg)

@@ -20,7 +20,7 @@
 // numbers, whitespace and comments are ignored. The old lines of each hunk must occur
 // exactly once in their file.
 //
-// Canaries belong to the long tier, so a stale patch fails no other.
-// DOOZER_TEST_CANARY=REGEXP selects those with a matching name, such as
-// consensus/lease-reads. README.md shows how to add one.
+// The first tier checks that every patch still applies, and the long tier runs the canaries.
+// DOOZER_TEST_CANARY=REGEXP selects those with a matching name, such as consensus/lease-reads.
+// README.md shows how to add one.
 package canary

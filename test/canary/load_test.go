@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // A canary is a bug, and the tests that must detect it. The package comment explains
@@ -37,7 +35,6 @@ const simSeeds = "1000"
 // load returns the canaries that DOOZER_TEST_CANARY selects.
 func load(t *testing.T) (canaries []canary) {
 	t.Helper()
-	need.Tier(t, need.Long)
 	only, err := regexp.Compile(os.Getenv("DOOZER_TEST_CANARY"))
 	check(t, err)
 	paths, err := filepath.Glob("testdata/*/*.patch")

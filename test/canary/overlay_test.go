@@ -50,7 +50,7 @@ func buildFlags(t *testing.T, files map[string][]hunk) string {
 // modules. It returns the path of a go.mod that uses the copy.
 func forkRaft(t *testing.T, fork string) string {
 	t.Helper()
-	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", raft).Output()
+	out, err := exec.Command("go", "list", "-f", "{{.Dir}}", raft).Output()
 	check(t, err)
 	check(t, os.CopyFS(fork, os.DirFS(strings.TrimSpace(string(out)))))
 	write(t, fork+".sum", read(t, top+"/go.sum"))
