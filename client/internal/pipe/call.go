@@ -46,7 +46,8 @@ type Call struct {
 	Deadline time.Time
 	// Delay is the time for which the node may hold the request on purpose.
 	Delay time.Duration
-	// HedgeDelay is the time after which a response that is due is late. Zero means never.
+	// HedgeDelay is the time after Due from which the call is late: RoundTrip then returns Pending,
+	// so that the caller can send a copy elsewhere. Zero means never.
 	HedgeDelay time.Duration
 	// Urgent marks a small request that a full or draining pipe accepts too.
 	Urgent bool
@@ -54,10 +55,11 @@ type Call struct {
 	NoPings bool
 	// ID is the id of a write. It is zero until an id is assigned.
 	ID WriteID
-	// msg is the encoded request without its WriteID. For Get and Set, it also
-	// lacks the path and the value, which are copied directly from the caller's
-	// memory to the stream's buffer.
-	msg, value []byte
+	// msg is the encoded request without its WriteID. For Get and Set, it also lacks the path and
+	// the value, which are copied directly from the caller's memory to the stream's buffer.
+	msg []byte
+	// value is the value of a Set. It belongs to the caller.
+	value []byte
 
 	// pipe: the pipe's mutex guards these fields while the call is registered.
 	tag     uint64

@@ -36,6 +36,7 @@ func (c *Conn) Close() error {
 	return c.ClientConn.Close()
 }
 
+// progressCredentials wraps each network connection, so that it reports its progress to conn.
 type progressCredentials struct {
 	credentials.TransportCredentials
 	conn *Conn

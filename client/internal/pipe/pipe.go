@@ -70,11 +70,11 @@ type Pipe struct {
 	free           []uint32
 	serial         uint64
 	pending        int
-	pendingNoPings int // the pending calls that are Passive
+	pendingNoPings int // the pending calls with NoPings
 	bytes          int
 	// completed counts the responses since send last removed a chunk.
 	completed int
-	// waiting counts the callers that wait for a slot. room holds a token when a
+	// waiting counts the callers that wait for a slot. slotFreed holds a token when a
 	// slot may be free.
 	waiting   int
 	slotFreed chan struct{}

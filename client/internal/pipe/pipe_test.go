@@ -411,7 +411,7 @@ func TestLateCall(t *testing.T) {
 		began := time.Now()
 		k := &Call{Verb: VerbNop, Delay: time.Second, HedgeDelay: 300 * time.Millisecond, Deadline: began.Add(time.Minute)}
 		if out := p.RoundTrip(t.Context(), k, began); out != Pending || time.Since(began) != k.Delay+k.HedgeDelay {
-			t.Fatalf("RoundTrip = %d after %v, want Pending after the delay and the patience", out, time.Since(began))
+			t.Fatalf("RoundTrip = %d after %v, want Pending after Delay and HedgeDelay", out, time.Since(began))
 		}
 		s.respond(s.receive(1)...)
 		if out := <-k.Done(); out != Replied {

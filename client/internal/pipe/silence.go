@@ -18,7 +18,7 @@ import (
 const MaxSilence = timing.MaxSilence
 
 const (
-	// A Monitor pings a node whose message is overdue by pingAfter. If the ping is
+	// A SilenceMonitor pings a node whose message is overdue by pingAfter. If the ping is
 	// unanswered for silentAfter, the client looks for another node. After CloseAfter,
 	// it replaces a connection to its only address, which may be a load balancer.
 	// pingAfter + CloseAfter must be below MaxSilence.
@@ -45,7 +45,7 @@ const (
 // again whenever a transfer on the connection makes progress, after the pause that this
 // transfer may take.
 //
-// Set OnSilent before use. A Monitor is safe for concurrent use.
+// Set OnSilent before use. A SilenceMonitor is safe for concurrent use.
 type SilenceMonitor struct {
 	// OnSilent is called when a stream's ping has been unanswered for silentAfter, for
 	// CloseAfter, and whenever that time has doubled. It gets the result of Silence. When
@@ -60,14 +60,16 @@ type SilenceMonitor struct {
 	movingUntil time.Time
 }
 
-// MonitoredStream is a monitored stream.
+// MonitoredStream is the state of one stream at a SilenceMonitor.
 type MonitoredStream struct {
 	m     *SilenceMonitor
 	ping  func()
 	close func(cause error)
-	// Guarded by m.mu. due is zero if no message is due. pinged is the time of the
-	// unanswered ping, or zero.
-	due, pinged time.Time
+	// due is the time at which the next message is due, or zero. m.mu guards it and the fields
+	// below.
+	due time.Time
+	// pinged is the time of the unanswered ping, or zero.
+	pinged time.Time
 	// silence is the age of the ping at the last call of OnSilent, or zero if the node has
 	// shown a sign of life since then.
 	silence time.Duration

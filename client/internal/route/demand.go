@@ -14,8 +14,9 @@ type (
 	withoutPingsKey struct{}
 )
 
-// ViaLeader returns a context for calls that can't wait for the client to leave a follower
-// that hangs, although their deadline would allow that.
+// ViaLeader returns a context whose calls move the client to the leader. Leaving a follower that
+// hangs takes time. Use ViaLeader for calls that can't afford that time, although their deadline
+// would allow it.
 func ViaLeader(ctx context.Context) context.Context {
 	return context.WithValue(ctx, viaLeaderKey{}, true)
 }
@@ -33,10 +34,11 @@ func WithoutPings(ctx context.Context) context.Context {
 type leaderDemand struct {
 	// began is the origin of the times below, which are in nanoseconds.
 	began time.Time
+	// until is the time until which the client needs the leader.
 	until atomic.Int64
-	// calls counts the calls that are not local. counted is the last time at which it
-	// became a multiple of busyCalls.
-	calls     atomic.Uint64
+	// calls counts the calls that are not local.
+	calls atomic.Uint64
+	// countedAt is the last time at which calls became a multiple of busyCalls.
 	countedAt atomic.Int64
 }
 
@@ -62,8 +64,9 @@ func (r *Router) DemandLeader(now time.Time) {
 	}
 }
 
-// noteCall demands the leader if the client is busy, because forwarding costs time at both
-// nodes, or if a call with the given timeout can't wait for it to leave a follower.
+// noteCall counts a call, and demands the leader in two cases. The client may be busy, and
+// forwarding costs time at both nodes. Or the call may have no time to wait until the client has
+// left a follower that hangs.
 func (r *Router) noteCall(ctx context.Context, timeout time.Duration, now time.Time) {
 	if r.demand.count(now) || timeout <= pipe.MaxSilence || ctx.Value(viaLeaderKey{}) != nil {
 		r.DemandLeader(now)

@@ -26,14 +26,23 @@ type Link struct {
 
 // Status is the last known state of the node of a link.
 type Status struct {
-	// ID, Leader and Age are from the latest header. Age is the time without a majority.
-	ID, Leader uint64
-	Age        time.Duration
-	// hasLed: the node has named itself as the leader on this link. goingAway: it shuts
-	// down, or can't serve any calls. refused: it has failed a call that needs a majority
-	// since the last search for another node.
-	hasLed, goingAway, refusedCall, closed bool
-	// progressInterval is SelfResponse.progress_ms, which grows with the node's clients.
+	// ID is the node's id, from the latest header.
+	ID uint64
+	// Leader is the leader that this header names, or 0.
+	Leader uint64
+	// Age is the time for which the node has lacked a majority, from the same header.
+	Age time.Duration
+	// hasLed reports whether the node has named itself as the leader on this link.
+	hasLed bool
+	// goingAway reports whether the node shuts down, or can't serve any calls.
+	goingAway bool
+	// refusedCall reports whether the node has failed a call that needs a majority since the last
+	// search for another node.
+	refusedCall bool
+	// closed reports whether the link has closed.
+	closed bool
+	// progressInterval is the interval of progress marks that the node suggests. It grows with the
+	// number of the node's clients, so the policy uses it to tell how crowded the node is.
 	progressInterval time.Duration
 	// rtt is the shortest round trip, since a busy node is not farther away. It is zero
 	// during the handshake.

@@ -10,23 +10,23 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// wait returns when ready returns true, or with an error if the client is closed or
-// waiting would not help. final decides that after a round that found no node.
+// wait returns when ready returns true, or with an error if the client is closed or waiting would
+// not help. final decides that after a search that found no node.
 //
-// A client that has lost its connection gets a denial, as it would have got on that
-// connection. The denial must come from the second round, because the first may have
-// begun before the call, and before the caller got its rights. The same goes for ErrReplaced.
+// If the nodes deny a client that was connected before, wait returns the denial, as a call on the
+// old connection would have. It waits for the second search, because the first may have begun
+// before the call, and so before the caller got its rights. The same goes for ErrReplaced.
 func (r *Router) wait(ctx context.Context, ready func() bool, final func(failed error) bool) error {
-	for rounds := 0; ; rounds++ {
+	for searches := 0; ; searches++ {
 		changed, failed := r.lastSearch() // before ready, so that no change is missed
 		switch {
 		case ready():
 			return nil
 		case failed != nil && final(failed):
 			return failed
-		case rounds >= 2 && errors.Is(failed, ErrDenied) && r.routes.Load().main.link != nil:
+		case searches >= 2 && errors.Is(failed, ErrDenied) && r.routes.Load().main.link != nil:
 			return failed
-		case rounds >= 2 && errors.Is(failed, ErrReplaced):
+		case searches >= 2 && errors.Is(failed, ErrReplaced):
 			return failed
 		case r.ctx.Err() != nil:
 			return ErrClosed
@@ -112,8 +112,8 @@ func (r *Router) Pick(ctx context.Context, local bool, deadline time.Time) (*Lin
 // Choose returns a usable link for a local or other call, or nil.
 func (r *Router) Choose(local bool) *Link {
 	to := r.routes.Load()
-	if near := to.secondary.link; local && near != nil && near.Usable() {
-		return near
+	if secondary := to.secondary.link; local && secondary != nil && secondary.Usable() {
+		return secondary
 	}
 	if main := to.main.link; main != nil && main.Usable() && (!local || to.localAtMain) {
 		return main
@@ -133,7 +133,7 @@ func (r *Router) LinkTo(n *Node) *Link {
 }
 
 // StreamConn returns the connection for a watch or log. It prefers the
-// node of near or main if local reads may go to it. With TargetFirst, nodes of the
+// node of secondary or main if local reads may go to it. With TargetFirst, nodes of the
 // target that are not suspects come next. All other nodes follow, connected ones
 // first. It returns avoid only if there is no other node.
 func (r *Router) StreamConn(avoid *Node) (*Conn, error) {

@@ -66,14 +66,14 @@ type Router struct {
 	stepped sleep.Broadcast
 
 	mu sync.Mutex
-	// changed is notified when the roles change, or a round of connection attempts fails.
+	// changed is notified when the roles change, or a search for a node fails.
 	changed sleep.Broadcast
 	// closed reports that wg must not grow any more.
 	closed bool
-	// searchErr is the reason that the last round found no node. It is nil if there is
+	// searchErr is the reason that the last search found no node. It is nil if there is
 	// a node.
 	searchErr error
-	// silent is view.silent of the next step.
+	// silent is clientView.silent of the next step.
 	silent map[*Conn]time.Duration
 
 	// Only run uses the remaining fields.
@@ -134,15 +134,15 @@ func (r *Router) Close() {
 // notify makes run evaluate the situation again.
 func (r *Router) notify() { sleep.Wake(r.recheck) }
 
-// notifyWaiters wakes all callers that wait for a node.
-func (r *Router) notifyWaiters(failed error) {
+// notifyWaiters records the result of a search, and wakes all callers that wait for a node.
+func (r *Router) notifyWaiters(searchErr error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.searchErr = failed
+	r.searchErr = searchErr
 	r.changed.Notify()
 }
 
-// onSilent is Monitor.OnSilent of the connections in Nodes.
+// onSilent is SilenceMonitor.OnSilent of the connections in Nodes.
 func (r *Router) onSilent(c *Conn, waited time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -232,11 +232,11 @@ func (r *Router) view() clientView {
 // publish sends new calls to the links of a, and returns the previous assignment.
 func (r *Router) publish(a assignment) *assignment {
 	old := r.routes.Swap(&a)
-	main, near := a.main.link, a.secondary.link
+	main, secondary := a.main.link, a.secondary.link
 	if main != old.main.link {
 		r.Log.Debug("calls go to node", "addr", main.Node.Addr, "node", a.main.ID, "leader", a.main.Leader)
 	}
-	if main != old.main.link || near != old.secondary.link || a.localAtMain != old.localAtMain {
+	if main != old.main.link || secondary != old.secondary.link || a.localAtMain != old.localAtMain {
 		r.notifyWaiters(nil)
 	}
 	return old
@@ -268,7 +268,7 @@ func (r *Router) keepSearches(wanted, due []task) {
 	}
 }
 
-// links returns near and main, except those that are nil.
+// links returns secondary and main, except those that are nil.
 func (a *assignment) links() []*Link {
 	return slices.DeleteFunc([]*Link{a.secondary.link, a.main.link}, func(l *Link) bool { return l == nil })
 }

@@ -11,8 +11,8 @@ import (
 // A node may respond to pings and still not complete a call. A follower whose disk hangs
 // forwards a write, but never applies it. And nothing can overtake the bytes that are queued
 // on a TCP connection: at 1 Mbit/s, one large value takes longer than a session can wait.
-// So a late call may get a copy (see treat). The store applies only one of the two, because
-// they have the same id.
+// So a late call may be hedged: a copy goes out on another link (see nextHedgeStep). The store
+// applies only one of the two, because they have the same id.
 
 // Result is the result of RoundTrip.
 type Result struct {
@@ -31,35 +31,43 @@ func (r *Router) RoundTrip(ctx context.Context, l *Link, k *pipe.Call, now time.
 	}
 	r.noteCall(ctx, k.Deadline.Sub(now), now)
 	due := k.Due(now)
-	patience := min(lateAfter, k.Deadline.Sub(due)/4)
-	k.HedgeDelay = patience
+	hedgeDelay := min(lateAfter, k.Deadline.Sub(due)/4)
+	k.HedgeDelay = hedgeDelay
 	k.NoPings = k.Verb == pipe.VerbAwait && ctx.Value(withoutPingsKey{}) != nil
 	// A heartbeat may be waiting for the client id of a registration.
 	k.Urgent = k.Verb == pipe.VerbRegister || ctx.Value(urgentKey{}) != nil
 	if k.Urgent {
-		k.HedgeDelay = min(patience, lateCheckInterval)
+		k.HedgeDelay = min(hedgeDelay, lateCheckInterval)
 	}
 	out := l.RoundTrip(ctx, k, now)
 	if out != pipe.Pending {
 		return Result{Outcome: out, Link: l}
 	}
-	c := &hedgedCall{r: r, link: l, original: k, copy: k.Copy(), due: due, hedgeDelay: patience}
-	return c.wait(ctx)
+	h := &hedgedCall{r: r, link: l, original: k, copy: k.Copy(), due: due, hedgeDelay: hedgeDelay}
+	return h.wait(ctx)
 }
 
-// hedgedCall is a call that is pending on first. The goroutine of its caller owns the fields
-// from second on.
+// A hedgedCall is a slow call that may be repeated on a second link. The goroutine of its caller
+// owns it. Probes and dials in the background read only the fields above copyLink.
 type hedgedCall struct {
-	r              *Router
-	link           *Link
-	original, copy *pipe.Call
-	due            time.Time
-	hedgeDelay     time.Duration
+	r *Router
+	// link is the link on which the original is pending.
+	link *Link
+	// original is the caller's call.
+	original *pipe.Call
+	// copy has the same request and id. It may never be sent.
+	copy *pipe.Call
+	// due is the time at which the response was due.
+	due time.Time
+	// hedgeDelay is the time after due from which the call is late.
+	hedgeDelay time.Duration
 	// copyLink is the link on which the copy is pending, or nil.
 	copyLink *Link
-	copied   bool
-	// mainIsElsewhere is the last value of hedgeInput.detour, and mainElsewhereSince the start of passed.
-	mainIsElsewhere    bool
+	// copied reports whether a copy was ever sent.
+	copied bool
+	// mainIsElsewhere is the last value of hedgeInput.mainIsElsewhere.
+	mainIsElsewhere bool
+	// mainElsewhereSince is the time from which hedgeInput.mainElsewhereFor counts.
 	mainElsewhereSince time.Time
 }
 
@@ -78,15 +86,15 @@ func (h *hedgedCall) wait(ctx context.Context) Result {
 		case <-ctx.Done():
 			return Result{Outcome: h.link.Withdraw(h.original), Link: h.link, Copied: h.copied}
 		case out := <-h.copy.Done():
-			second := h.copyLink
+			replier := h.copyLink
 			h.copyLink = nil
 			if out == pipe.Replied {
 				h.link.Withdraw(h.original)
 				h.original.TakeReply(h.copy)
-				if second.Node == h.link.Node {
-					second = h.link // what the caller reports about a bypass concerns its node
+				if replier.Node == h.link.Node {
+					replier = h.link // what the caller reports about a bypass concerns its node
 				}
-				return Result{Outcome: out, Link: second, Copied: true}
+				return Result{Outcome: out, Link: replier, Copied: true}
 			}
 		case <-changed:
 		case <-finished:
@@ -95,7 +103,8 @@ func (h *hedgedCall) wait(ctx context.Context) Result {
 	}
 }
 
-// handOver makes the copy the original. Another attempt would send the request once more.
+// handOver continues with the copy after the original has failed. The copy is already pending at
+// another node, whereas a new attempt would send the request once more.
 func (h *hedgedCall) handOver(ctx context.Context) Result {
 	next := &hedgedCall{r: h.r, link: h.copyLink, original: h.copy, copy: h.copy.Copy(), due: time.Now(), hedgeDelay: h.hedgeDelay, copied: true}
 	h.copyLink = nil
@@ -103,7 +112,7 @@ func (h *hedgedCall) handOver(ctx context.Context) Result {
 	return next.wait(ctx)
 }
 
-// step applies the next remedy. The one after it is due when either channel is ready.
+// step takes the next hedgeStep. The one after it is due when either channel is ready.
 func (h *hedgedCall) step(now time.Time) (finished <-chan struct{}, again <-chan time.Time) {
 	main := h.r.Choose(false)
 	found, bypass := h.link.recentHealth(now, h.original.Urgent)
@@ -164,31 +173,35 @@ func (h *hedgedCall) withdrawCopy() {
 	}
 }
 
-// hedgeResources holds the probe and the bypass that the late calls of a link share.
+// hedgeResources holds the probe and the bypass that the late calls of a link share. Link.mu guards
+// it.
 type hedgeResources struct {
 	// workDone is closed when the probe or dial that runs has finished. It is nil if none runs.
 	workDone chan struct{}
-	// health was found at the time at.
-	health   linkHealth
+	// health is the result of the last probe.
+	health linkHealth
+	// probedAt is the time of that result.
 	probedAt time.Time
-	// bypass is a second connection to the node, or nil. idle closes it.
-	bypass    *Link
+	// bypass is a second connection to the same node, or nil.
+	bypass *Link
+	// idleTimer closes bypass when no call has needed it for quietAfter.
 	idleTimer *time.Timer
 }
 
-// recentHealth returns the recent condition of l, and its bypass if the condition calls for one.
+// recentHealth returns the result of l's last probe, or unprobed if that is too old. If l is
+// congested and has a bypass, it also returns the bypass.
 func (l *Link) recentHealth(now time.Time, urgent bool) (found linkHealth, bypass *Link) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a := &l.hedging
-	if age := now.Sub(a.probedAt); age >= goodProbeLasts || age >= lateCheckInterval && (urgent || a.health != keepsUp) {
+	h := &l.hedging
+	if age := now.Sub(h.probedAt); age >= goodProbeLasts || age >= lateCheckInterval && (urgent || h.health != keepsUp) {
 		return unprobed, nil
 	}
-	if a.health != congested || a.bypass == nil || !a.bypass.Usable() {
-		return a.health, nil
+	if h.health != congested || h.bypass == nil || !h.bypass.Usable() {
+		return h.health, nil
 	}
-	a.idleTimer.Reset(quietAfter)
-	return congested, a.bypass
+	h.idleTimer.Reset(quietAfter)
+	return congested, h.bypass
 }
 
 // startHedgeWork runs fn in the background and records its results, unless other work for l's late
@@ -196,28 +209,28 @@ func (l *Link) recentHealth(now time.Time, urgent bool) (found linkHealth, bypas
 func (r *Router) startHedgeWork(l *Link, fn func() (found linkHealth, bypass *Link)) <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a := &l.hedging
-	if a.workDone != nil {
-		return a.workDone
+	h := &l.hedging
+	if h.workDone != nil {
+		return h.workDone
 	}
-	a.workDone = make(chan struct{})
+	h.workDone = make(chan struct{})
 	r.Go(func() {
 		found, bypass := fn()
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if bypass != nil {
-			a.bypass = bypass
-			a.idleTimer = time.AfterFunc(quietAfter, bypass.Drain)
+			h.bypass = bypass
+			h.idleTimer = time.AfterFunc(quietAfter, bypass.Drain)
 		}
-		a.health = found
-		a.probedAt = time.Now()
-		close(a.workDone)
-		a.workDone = nil
+		h.health = found
+		h.probedAt = time.Now()
+		close(h.workDone)
+		h.workDone = nil
 	})
-	return a.workDone
+	return h.workDone
 }
 
-// probe finds out the condition of the link. A linearizable read shows that the node reaches
+// probe finds out the health of the link. A linearizable read shows that the node reaches
 // the leader, and has applied all committed writes.
 func (h *hedgedCall) probe() (linkHealth, *Link) {
 	r, l := h.r, h.link
