@@ -108,8 +108,9 @@ func (c *Client) await(ctx context.Context, a *Await, wait time.Duration) (Await
 	return out, nil
 }
 
-// reserveAwait acquires one of the maxAwaits tokens. It returns false if none is free.
-// Waiters for a semaphore can watch instead, so they leave half of the tokens to others.
+// reserveAwait acquires one of the maxAwaits tokens. It returns false if none is free. An Await
+// with AtMost may take only half of them. Its callers wait for a semaphore, and can use a watch
+// instead.
 func (c *Client) reserveAwait(a *Await) bool {
 	if a.AtMost > 0 && len(c.awaits) >= maxAwaits/2 {
 		return false

@@ -60,14 +60,14 @@
 // addresses of all members from /ctl/node at the start and every 30 seconds, so it
 // keeps working after all nodes of the target have been replaced.
 //
-// A quiet client has one connection, to the first node that responded. That node
+// A client with few calls has one connection, to the first node that responded. That node
 // forwards writes, and has the leader confirm linearizable reads. These calls move to
 // the leader, if the client can reach it, when
 //
 //   - it makes more than about 8 of them a second;
 //   - one of them is overdue by 0.4 seconds, or must be tried again;
 //   - one has a timeout of 2 seconds or less, or is the heartbeat of a session whose TTL
-//     leaves little time to change nodes (below 9 seconds, or 12 with a guard);
+//     leaves little time to change nodes (below 9 seconds, or 12 with session.Guarded);
 //   - it has the option WithTargetFirst.
 //
 // Local reads, watches and logs stay at the first node or, with WithTargetFirst, go to a

@@ -10,21 +10,23 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// registeredID is one client id and its sequence numbers. The first three fields are
-// constant; ids.mu guards the others.
+// A registeredID is a client id that the cluster has issued, with its sequence numbers. The two
+// together identify a write. The first three fields are constant; idAllocator.mu guards the others.
 type registeredID struct {
 	id uint64
 	// timeline is the timeline in which the id was registered. The id is not valid in any
 	// other timeline.
 	timeline pipe.Timeline
-	window   uint64
+	// window is how far a sequence number may be ahead of the lowest one in use.
+	window uint64
 
-	// next is the next sequence number to assign, and low the lowest number that is
-	// still in use. done reports which numbers from low to next-1 have been
-	// released, at index seq % window. It is nil until writes complete out of order.
-	// Invariant: low <= next <= low+window.
-	next, low uint64
-	done      []bool
+	// next is the next sequence number to assign. Invariant: low <= next <= low+window.
+	next uint64
+	// low is the lowest number that is still in use.
+	low uint64
+	// done reports which numbers from low to next-1 have been released, at index seq % window. It
+	// is nil until writes complete out of order.
+	done []bool
 	// seqFreed is notified when a number becomes free after all were in use.
 	seqFreed sleep.Broadcast
 }
@@ -33,12 +35,12 @@ type registeredID struct {
 // another one whenever the cluster has forgotten the current one.
 //
 // The store applies a write only if seq < ack+window, and it forgets the results
-// below ack. So ids assigns numbers only within the window above the lowest number
+// below ack. So the allocator assigns numbers only within the window above the lowest number
 // in use. A number is released only when the write's caller has the result, or when
 // the write will not be sent again.
 type idAllocator struct {
 	mu sync.Mutex
-	// current is the lease for the next write, or nil.
+	// current is the client id for the next write, or nil.
 	current *registeredID
 	// registering is non-nil while a goroutine registers a client id. It is closed
 	// when the registration finishes.
@@ -51,24 +53,24 @@ type idAllocator struct {
 func (a *idAllocator) acquire(ctx context.Context, k *call) error {
 	for {
 		a.mu.Lock()
-		l := a.current
-		if l != nil && l.next-l.low < l.window {
-			k.clientID = l
-			k.ID = pipe.WriteID{Client: l.id, Seq: l.next, Ack: l.low}
-			l.next++
+		r := a.current
+		if r != nil && r.next-r.low < r.window {
+			k.clientID = r
+			k.ID = pipe.WriteID{Client: r.id, Seq: r.next, Ack: r.low}
+			r.next++
 			a.mu.Unlock()
 			return nil
 		}
 		var err error
 		switch {
-		case l != nil:
-			room := l.seqFreed.Next()
+		case r != nil:
+			seqFreed := r.seqFreed.Next()
 			a.mu.Unlock()
-			err = a.waitForSeq(ctx, k, l, room)
+			err = a.waitForSeq(ctx, k, r, seqFreed)
 		case a.registering != nil:
-			making := a.registering
+			registering := a.registering
 			a.mu.Unlock()
-			err = await(ctx, making, k.Deadline)
+			err = await(ctx, registering, k.Deadline)
 		default:
 			a.registering = make(chan struct{})
 			a.mu.Unlock()
@@ -80,25 +82,25 @@ func (a *idAllocator) acquire(ctx context.Context, k *call) error {
 	}
 }
 
-// waitForSeq waits until l has a free number. After windowWait, it makes further
+// waitForSeq waits until r has a free number. After windowWait, it makes further
 // writes use a new client id, so that a single hanging write can't block all
 // others.
-func (a *idAllocator) waitForSeq(ctx context.Context, k *call, l *registeredID, room <-chan struct{}) error {
+func (a *idAllocator) waitForSeq(ctx context.Context, k *call, r *registeredID, seqFreed <-chan struct{}) error {
 	soon := time.Now().Add(windowWait)
 	if k.Deadline.Before(soon) {
 		soon = k.Deadline
 	}
-	err := await(ctx, room, soon)
+	err := await(ctx, seqFreed, soon)
 	if err == nil || ctx.Err() != nil || !time.Now().Before(k.Deadline) {
 		return err
 	}
-	a.expire(l)
+	a.expire(r)
 	return nil
 }
 
 // registerNext registers a client id. The caller has set a.registering.
 func (a *idAllocator) registerNext(ctx context.Context, deadline time.Time) error {
-	res, begun, err := a.register(ctx, deadline)
+	res, timeline, err := a.register(ctx, deadline)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	close(a.registering)
@@ -108,7 +110,7 @@ func (a *idAllocator) registerNext(ctx context.Context, deadline time.Time) erro
 	}
 	window := uint64(res.GetWindow())
 	a.current = &registeredID{
-		id: res.GetClient(), timeline: begun, window: window, next: 1, low: 1,
+		id: res.GetClient(), timeline: timeline, window: window, next: 1, low: 1,
 	}
 	return nil
 }
@@ -116,8 +118,8 @@ func (a *idAllocator) registerNext(ctx context.Context, deadline time.Time) erro
 // release marks k's number as done: the write has a result or will not be sent
 // again. The store may reject the number from now on.
 func (a *idAllocator) release(k *call) {
-	l := k.clientID
-	if l == nil {
+	r := k.clientID
+	if r == nil {
 		return
 	}
 	seq := k.ID.Seq
@@ -125,29 +127,29 @@ func (a *idAllocator) release(k *call) {
 	k.ID = pipe.WriteID{}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if seq != l.low {
-		if l.done == nil {
-			l.done = make([]bool, l.window)
+	if seq != r.low {
+		if r.done == nil {
+			r.done = make([]bool, r.window)
 		}
-		l.done[seq%l.window] = true
+		r.done[seq%r.window] = true
 		return
 	}
-	full := l.next-l.low >= l.window
-	l.low++
-	for l.done != nil && l.low < l.next && l.done[l.low%l.window] {
-		l.done[l.low%l.window] = false
-		l.low++
+	full := r.next-r.low >= r.window
+	r.low++
+	for r.done != nil && r.low < r.next && r.done[r.low%r.window] {
+		r.done[r.low%r.window] = false
+		r.low++
 	}
 	if full {
-		l.seqFreed.Notify()
+		r.seqFreed.Notify()
 	}
 }
 
-// expire makes further writes use a new client id instead of l.
-func (a *idAllocator) expire(l *registeredID) {
+// expire makes further writes use a new client id instead of r.
+func (a *idAllocator) expire(r *registeredID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.current == l {
+	if a.current == r {
 		a.current = nil
 	}
 }

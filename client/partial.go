@@ -20,17 +20,18 @@ type Gap struct {
 	Since  time.Time
 }
 
-type partial func(Gap)
+type partialOption func(Gap)
 
-// Partial makes a Walk with AtRev yield the files that are known at that rev, instead of failing
-// because others are not. It calls fn with these others, and may repeat a directory. The files may
-// have only a part of a transaction. Other reads ignore this option.
+// Partial lets a Walk with AtRev succeed although the history of some files no longer reaches back
+// to that rev. The Walk yields the other files, and calls fn for each file or directory that it
+// can't read. It may report a directory more than once. The result may show only a part of a
+// transaction. Other reads ignore this option.
 //
 // If the history drops a deletion during the walk, only a later call of Gaps may report its
 // directory. If nothing at all is known at the rev, the error is still ErrTooLate.
-func Partial(fn func(Gap)) ReadOption { return partial(fn) }
+func Partial(fn func(Gap)) ReadOption { return partialOption(fn) }
 
-func (o partial) read(c *ReadConfig) { c.Partial = o }
+func (o partialOption) read(c *ReadConfig) { c.Partial = o }
 
 // Gaps returns what a Walk with Partial would report at the rev of AtRev, without reading the files.
 func (c *Client) Gaps(ctx context.Context, glob string, opts ...ReadOption) ([]Gap, error) {

@@ -45,7 +45,7 @@ func FollowViews(ctx context.Context, src Source, glob string) iter.Seq2[View, e
 	}
 }
 
-// newYieldTracker returns a tracker that passes each state to yield.
+// newYieldTracker returns a viewTracker that passes each state to yield.
 func newYieldTracker(src Source, glob string, yield func(View, error) bool) *viewTracker {
 	var v View
 	return &viewTracker{src: src, glob: glob, use: func(u viewUpdate) bool {
@@ -98,14 +98,15 @@ func refuseDir(ctx context.Context, src Source, glob string, u viewUpdate) error
 	}
 	below := strings.TrimSuffix(glob, "/") + "/**"
 	for _, err := range src.Walk(ctx, below, AtRev(u.Rev), Limit(1), NoValues()) {
-		if err == nil { // otherwise the key may be only for a file at this path
+		if err == nil { // after an error, the caller may have rights only for a file at this path
 			return &OpError{Op: "follow", Path: glob, Err: fmt.Errorf("%w: for the files below it, follow %s", ErrIsDir, below)}
 		}
 	}
 	return nil
 }
 
-// viewTracker reads the changes of the files that match glob. It is the one loop behind all followers.
+// viewTracker reads the changes of the files that match glob. Follow, Views and FollowViews all use
+// it.
 type viewTracker struct {
 	src  Source
 	glob string
@@ -114,15 +115,16 @@ type viewTracker struct {
 	use func(viewUpdate) bool
 	// from is the rev at which the next attempt begins. If it is 0, that begins with all files.
 	from int64
-	// retryBackoff spaces the attempts of persist.
+	// retryBackoff sets the pauses of trackForever after errors.
 	retryBackoff backoff.Backoff
 }
 
-// trackForever is track, but passes each error to report, and tries again: a right may return. It stops
+// trackForever is like track, but doesn't give up after an error, because a right that was revoked
+// may be granted again. It passes each error to report, and tries again after a pause. It stops
 // when ctx is done, the client is closed, or use or report returns false.
 func (t *viewTracker) trackForever(ctx context.Context, report func(error) bool) {
 	t.retryBackoff = backoff.Backoff{Min: followPause, Max: maxFollowPause}
-	t.opts = append(t.opts, rareMarks{}) // a program may follow its settings for months
+	t.opts = append(t.opts, rareMarksOption{}) // a program may follow its settings for months
 	for {
 		err := t.track(ctx)
 		if err == nil || ctx.Err() != nil {
@@ -149,8 +151,9 @@ func (t *viewTracker) track(ctx context.Context) error {
 	}
 }
 
-// isOutage reports whether a read has failed only because the store did not serve it. A client that
-// has never had a node gets its denial together with a timeout.
+// isOutage reports whether a read has failed only because the store did not serve it. An error can
+// match both a timeout and ErrDenied, if the nodes have denied the client from its start. That is
+// no outage.
 func isOutage(err error) bool {
 	return (Retryable(err) || Unavailable(err)) && !errors.Is(err, ErrDenied)
 }

@@ -101,14 +101,14 @@ func newWatchQueue(conn *route.Conn, local bool) *watchQueue {
 func (c *Client) openWatch(q *watchQueue, req *doozerpb.WatchRequest, slow bool) error {
 	c.sets.mu.Lock()
 	defer c.sets.mu.Unlock()
-	x, err := c.setFor(q, req.Snapshot, slow)
+	ws, err := c.setFor(q, req.Snapshot, slow)
 	if err != nil {
 		return err
 	}
-	id := x.add(q, req)
-	q.close = func() { x.close(id) }
-	if x.soleWatch != nil {
-		q.close = x.cancel
+	id := ws.add(q, req)
+	q.close = func() { ws.close(id) }
+	if ws.soleWatch != nil {
+		q.close = ws.cancel
 	}
 	return nil
 }
@@ -125,29 +125,29 @@ func (c *Client) setFor(q *watchQueue, snapshot, slow bool) (*watchSet, error) {
 	if q.conn.Streams() < limit {
 		return c.newWatchSet(q.conn, q)
 	}
-	if x := c.sets.byConn[q.conn]; x != nil {
-		return x, nil
+	if ws := c.sets.byConn[q.conn]; ws != nil {
+		return ws, nil
 	}
-	x, err := c.newWatchSet(q.conn, nil)
+	ws, err := c.newWatchSet(q.conn, nil)
 	if err != nil {
 		return nil, err
 	}
-	c.sets.byConn[q.conn] = x
-	return x, nil
+	c.sets.byConn[q.conn] = ws
+	return ws, nil
 }
 
-func (c *Client) newWatchSet(conn *route.Conn, only *watchQueue) (*watchSet, error) {
+func (c *Client) newWatchSet(conn *route.Conn, soleWatch *watchQueue) (*watchSet, error) {
 	ctx, cancel := context.WithCancel(c.lifetime)
-	x := &watchSet{
-		c: c, conn: conn, cancel: cancel, soleWatch: only,
+	ws := &watchSet{
+		c: c, conn: conn, cancel: cancel, soleWatch: soleWatch,
 		open: map[uint64]*watchQueue{}, starting: map[uint64]*watchQueue{},
 	}
-	x.monitored = conn.Add(func() { c.router.Go(func() { x.ping(ctx) }) }, x.stop)
-	if !c.router.Go(func() { x.stop(x.receive(ctx)) }) {
+	ws.monitored = conn.Add(func() { c.router.Go(func() { ws.ping(ctx) }) }, ws.stop)
+	if !c.router.Go(func() { ws.stop(ws.receive(ctx)) }) {
 		cancel()
 		return nil, ErrClosed
 	}
-	return x, nil
+	return ws, nil
 }
 
 // add opens a watch and returns its id.
@@ -198,10 +198,10 @@ func (ws *watchSet) receive(ctx context.Context) error {
 	}
 }
 
-// responded reports to the monitor that the node has responded, and when its next message is
-// due. The first message of a watch is due at once, and a progress mark after two
-// intervals: the first can take one and a half, and an idle watch is in no hurry.
-// The caller holds ws.mu.
+// responded reports to the monitor that the node has responded, and when its next message is due.
+// The first message of a watch is due at once. A progress mark is due only after two intervals,
+// because a watch's first mark can take one and a half, and an idle watch is in no hurry. The
+// caller holds ws.mu.
 func (ws *watchSet) responded() {
 	ws.monitored.Responded()
 	switch {

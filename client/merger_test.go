@@ -39,10 +39,10 @@ func scripted(t *testing.T, line string) *doozerpb.WatchResponse {
 
 // drain empties the queue and returns it as text: "+/a@6" is a set, "-/b@6" a
 // delete, and "=6" a mark. A trailing "…" means that the step continues.
-func drain(v *eventMerger) string {
+func drain(merger *eventMerger) string {
 	var out []string
-	for !v.empty() {
-		ev, mark, isMark := v.pop()
+	for !merger.empty() {
+		ev, mark, isMark := merger.pop()
 		switch {
 		case isMark:
 			out = append(out, fmt.Sprintf("=%d", mark))
@@ -59,8 +59,8 @@ func drain(v *eventMerger) string {
 	return strings.Join(out, " ")
 }
 
-func requestText(v *eventMerger, cfg WatchConfig) string {
-	req := v.request("/**", cfg)
+func requestText(merger *eventMerger, cfg WatchConfig) string {
+	req := merger.request("/**", cfg)
 	if req.GetSnapshot() {
 		return "snapshot"
 	}
@@ -70,7 +70,7 @@ func requestText(v *eventMerger, cfg WatchConfig) string {
 // Each script is a watch. "connect" starts a stream, followed by the expected
 // request. "lost" stops the stream. Other lines are messages, with the expected
 // output after "->".
-func TestViewScripts(t *testing.T) {
+func TestMergerScripts(t *testing.T) {
 	snap, plain := WatchConfig{Snapshot: true}, WatchConfig{}
 	for _, test := range []struct {
 		name   string
@@ -194,7 +194,7 @@ func TestViewScripts(t *testing.T) {
 }
 
 func runScript(t *testing.T, cfg WatchConfig, script string) {
-	v := newEventMerger(cfg)
+	merger := newEventMerger(cfg)
 	first := false
 	for line := range strings.SplitSeq(strings.TrimSpace(script), "\n") {
 		line = strings.TrimSpace(line)
@@ -203,24 +203,24 @@ func runScript(t *testing.T, cfg WatchConfig, script string) {
 		got := ""
 		switch strings.TrimSpace(words) {
 		case "connect":
-			got = requestText(&v, cfg)
+			got = requestText(&merger, cfg)
 			first = true
 		case "lost":
-			v.abort(noSnapshot)
+			merger.abort(noSnapshot)
 		case "restored":
 			res := scripted(t, "progress 1")
 			res.Header.Epoch, res.Header.Rev = 2, 1000
-			v.timeline = 1 << 32
-			if e, ok := errors.AsType[*timelineError](v.handle(res, true)); !ok || e.rev != 1000 {
+			merger.timeline = 1 << 32
+			if e, ok := errors.AsType[*timelineError](merger.handle(res, true)); !ok || e.rev != 1000 {
 				t.Fatalf("a new epoch gives %v", e)
 			}
-			v.abort(snapshotAll)
-			v.timeline = 1 << 32 // for the next messages of the script
+			merger.abort(snapshotAll)
+			merger.timeline = 1 << 32 // for the next messages of the script
 		default:
-			if err := v.handle(scripted(t, words), first); err != nil {
+			if err := merger.handle(scripted(t, words), first); err != nil {
 				t.Fatalf("%s: %v", line, err)
 			}
-			got = drain(&v)
+			got = drain(&merger)
 			first = false
 		}
 		if got != want {
@@ -242,14 +242,14 @@ func TestResynced(t *testing.T) {
 		if !cfg.Snapshot {
 			cfg.From = 3
 		}
-		v := newEventMerger(cfg)
+		merger := newEventMerger(cfg)
 		for m := range strings.SplitSeq(test.messages, ", ") {
 			if m == "lost" {
-				v.abort(noSnapshot)
-			} else if err := v.handle(scripted(t, m), false); err != nil {
+				merger.abort(noSnapshot)
+			} else if err := merger.handle(scripted(t, m), false); err != nil {
 				t.Fatalf("%s: %v", m, err)
 			}
-			drain(&v)
+			drain(&merger)
 		}
 		if told != test.want {
 			t.Errorf("%s: told %q, want %q", test.name, told, test.want)
@@ -257,7 +257,7 @@ func TestResynced(t *testing.T) {
 	}
 }
 
-func TestViewRefusesNonsense(t *testing.T) {
+func TestMergerRefusesNonsense(t *testing.T) {
 	for _, test := range []struct {
 		cfg  WatchConfig
 		line string
@@ -268,8 +268,8 @@ func TestViewRefusesNonsense(t *testing.T) {
 		{WatchConfig{Snapshot: true}, "events +/a@1", ErrInternal},
 		{WatchConfig{NoResync: true}, "resync 5", ErrTooLate},
 	} {
-		v := newEventMerger(test.cfg)
-		if err := v.handle(scripted(t, test.line), true); !errors.Is(err, test.want) {
+		merger := newEventMerger(test.cfg)
+		if err := merger.handle(scripted(t, test.line), true); !errors.Is(err, test.want) {
 			t.Errorf("%s: %v", test.line, err)
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// eventMerger combines the messages of successive Watch streams into one sequence of
-// events. It does no I/O.
+// An eventMerger turns the messages of one watch into one sequence of events. A watch gets a new
+// stream whenever it moves to another node, and the merger hides these breaks. It does no I/O.
 //
 // Invariant: if pos >= 0, every change with rev <= pos has been queued, and no
 // later one. So nothing is lost when a stream breaks: the next stream starts at
@@ -24,36 +24,39 @@ type eventMerger struct {
 	begun    bool // a message was processed
 	// known contains the files that the consumer will have after the queue is
 	// consumed. It is nil unless the watch has the option Snapshot.
-	known          map[string]knownFile
+	known map[string]knownFile
+	// snapshotNumber counts the resyncs. A known file with an older number is gone.
 	snapshotNumber uint32
-	// noResync makes a resync an error. resynced is called for each resync unless
-	// it is nil.
+	// noResync makes a resync an error.
 	noResync bool
+	// resynced is called for each resync, unless it is nil.
 	resynced func(from, to int64)
-	// inSnapshot: the last popped step belongs to a snapshot or is the mark at its
+	// inSnapshot: the last popped item belongs to a snapshot or is the mark at its
 	// end.
 	inSnapshot bool
 
-	// mode determines how SNAPSHOT messages are processed. changed collects their
-	// files for a resync. held is the last file of a first snapshot, until it is
-	// known whether another file follows.
-	mode        snapshotMode
-	changed     []Event
+	// mode determines how SNAPSHOT messages are processed.
+	mode snapshotMode
+	// changed collects the files of a resync that differ from what the consumer has.
+	changed []Event
+	// pendingFile is the latest file of a first snapshot. It is queued when it is known whether
+	// another file follows.
 	pendingFile *Event
 }
 
-// queuedItem is one of the following.
+// A queuedItem waits for the consumer. It is a list of changes, a single event or a progress mark.
 type queuedItem struct {
 	// list has changes as received. It may be shared with other watches.
 	list []*doozerpb.Event
 	// event was created from a snapshot.
 	event *Event
-	// mark is a progress mark. ends reports whether it completes a snapshot.
-	mark         int64
+	// mark is the rev of a progress mark.
+	mark int64
+	// endsSnapshot reports whether the mark completes a snapshot.
 	endsSnapshot bool
 }
 
-// maxIdleQueue is the maximum capacity that an empty queue keeps, in steps.
+// maxIdleQueue is the maximum capacity that an empty queue keeps, in items.
 const maxIdleQueue = 8
 
 type knownFile struct {
@@ -62,6 +65,7 @@ type knownFile struct {
 	snapshotNumber uint32
 }
 
+// A snapshotMode says whether a snapshot is expected, and how its files are delivered.
 type snapshotMode uint8
 
 const (
@@ -79,18 +83,18 @@ const (
 // unknownPos is the value of pos before it is known.
 const unknownPos = -1
 
-// newEventMerger returns the view of a new watch. Its pos comes from cfg.From. If From is
+// newEventMerger returns the merger of a new watch. Its pos comes from cfg.From. If From is
 // not set, pos comes from the node's first progress mark or from the snapshot.
 func newEventMerger(cfg WatchConfig) eventMerger {
-	v := eventMerger{pos: unknownPos, noResync: cfg.NoResync, resynced: cfg.Resynced}
+	m := eventMerger{pos: unknownPos, noResync: cfg.NoResync, resynced: cfg.Resynced}
 	if cfg.From > 0 {
-		v.pos = cfg.From - 1
+		m.pos = cfg.From - 1
 	}
 	if cfg.Snapshot {
-		v.known = make(map[string]knownFile)
-		v.mode = snapshotFirst
+		m.known = make(map[string]knownFile)
+		m.mode = snapshotFirst
 	}
-	return v
+	return m
 }
 
 // started reports whether the watch has started.
@@ -116,23 +120,23 @@ func (m *eventMerger) empty() bool { return m.head == len(m.queue) }
 
 // pop removes an event or a mark from the queue, which must not be empty.
 func (m *eventMerger) pop() (ev Event, mark int64, isMark bool) {
-	s := &m.queue[m.head]
-	m.inSnapshot = s.event != nil || s.endsSnapshot
+	item := &m.queue[m.head]
+	m.inSnapshot = item.event != nil || item.endsSnapshot
 	switch {
-	case s.list != nil:
-		e := s.list[0]
+	case item.list != nil:
+		e := item.list[0]
 		ev = eventOf(e)
-		s.list = s.list[1:]
-		if len(s.list) > 0 {
-			ev.More = s.list[0].GetRev() == e.GetRev()
+		item.list = item.list[1:]
+		if len(item.list) > 0 {
+			ev.More = item.list[0].GetRev() == e.GetRev()
 			return ev, 0, false
 		}
-	case s.event != nil:
-		ev = *s.event
+	case item.event != nil:
+		ev = *item.event
 	default:
-		mark, isMark = s.mark, true
+		mark, isMark = item.mark, true
 	}
-	*s = queuedItem{}
+	*item = queuedItem{}
 	m.head++
 	if m.empty() {
 		m.head = 0
@@ -285,8 +289,8 @@ func (m *eventMerger) addSnapshot(res *doozerpb.WatchResponse) error {
 	return nil
 }
 
-// deferFile queues the event that is currently held, and then holds ev, which may be
-// nil. The delay is needed because More depends on whether another event follows.
+// deferFile queues the pending file, and makes ev the pending one. ev may be nil. The delay is
+// needed because More depends on whether another event follows.
 func (m *eventMerger) deferFile(ev *Event) {
 	if m.pendingFile != nil {
 		m.pendingFile.More = ev != nil
