@@ -32,12 +32,12 @@ func TestBubbleTime(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer s.Close()
-		l, ctx := span(t, s)
+		g, ctx := span(t, s)
 		synctest.Sleep(time.Hour)
 		if !live(ctx) {
 			t.Fatal("lost while the store was reachable")
 		}
-		died := awaitDeath(t, st.Client(), l.ID())
+		died := awaitDeath(t, st.Client(), g.ID())
 		synctest.Sleep(time.Hour)
 		if !live(ctx) || expired(died) {
 			t.Fatal("the session ended although its owner is alive")

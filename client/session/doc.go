@@ -6,7 +6,7 @@
 //	defer s.Close()
 //	lk, err := lock.Acquire(ctx, s, "db/migrate")
 //
-// Most programs need only [Open], its options, [Session.Close] and [ErrLost]. [Life],
+// Most programs need only [Open], its options, [Session.Close] and [ErrLost]. [Generation],
 // [Record] and the functions that wait for other sessions are for writing recipes.
 //
 // # Heartbeats and expiry

@@ -42,8 +42,8 @@ func TestExpiry(t *testing.T) {
 		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 			c := st.Client()
 			s := open(t, c)
-			l, ctx := span(t, s)
-			died := awaitDeath(t, st.Client(), l.ID())
+			g, ctx := span(t, s)
+			died := awaitDeath(t, st.Client(), g.ID())
 			time.Sleep(20*time.Second + after)
 			c.Cut()
 			<-ctx.Done()
@@ -57,7 +57,7 @@ func TestExpiry(t *testing.T) {
 				t.Errorf("expired %v after its owner stopped", d)
 			}
 			c.Heal()
-			<-l.Dead()
+			<-g.Dead()
 		})
 	}
 }
@@ -68,8 +68,8 @@ func TestLateBeatWins(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		c := st.Client()
 		s := open(t, c)
-		l, _ := span(t, s)
-		died := awaitDeath(t, st.Client(), l.ID())
+		g, _ := span(t, s)
+		died := awaitDeath(t, st.Client(), g.ID())
 		for range 10 {
 			c.Cut()
 			time.Sleep(6 * time.Second)
@@ -88,9 +88,9 @@ func TestOutage(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		c := st.Client()
 		s := open(t, c)
-		l, _ := span(t, s)
+		g, _ := span(t, s)
 		other := st.Client()
-		died := awaitDeath(t, other, l.ID())
+		died := awaitDeath(t, other, g.ID())
 		for i := range 20 {
 			time.Sleep(time.Duration(i) * 700 * time.Millisecond)
 			c.Cut()
@@ -104,8 +104,8 @@ func TestOutage(t *testing.T) {
 		if expired(died) {
 			t.Error("the session expired because of an outage")
 		}
-		if again, ctx := span(t, s); again != l || !live(ctx) {
-			t.Error("the session's life or span has changed")
+		if again, ctx := span(t, s); again != g || !live(ctx) {
+			t.Error("the session's generation or span has changed")
 		}
 	})
 }
@@ -142,10 +142,10 @@ func TestManyChallengers(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		c := st.Client()
 		s := open(t, c)
-		l, _ := span(t, s)
+		g, _ := span(t, s)
 		var all []<-chan time.Time
 		for range 50 {
-			all = append(all, awaitDeath(t, st.Client(), l.ID()))
+			all = append(all, awaitDeath(t, st.Client(), g.ID()))
 		}
 		c.Cut()
 		for _, died := range all {
@@ -153,7 +153,7 @@ func TestManyChallengers(t *testing.T) {
 		}
 		deleted := 0
 		for _, ev := range st.Log() {
-			if ev.Del && ev.Path == l.Path() {
+			if ev.Del && ev.Path == g.Path() {
 				deleted++
 			}
 		}
@@ -169,13 +169,13 @@ func TestChallenge(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		c := st.Client()
 		s := open(t, c)
-		l, _ := span(t, s)
+		g, _ := span(t, s)
 		began := time.Now()
-		if dead, err := Challenge(t.Context(), st.Client(), l.ID()); dead || err != nil || time.Since(began) > s.TTL()/2 {
+		if dead, err := Challenge(t.Context(), st.Client(), g.ID()); dead || err != nil || time.Since(began) > s.TTL()/2 {
 			t.Error(dead, err, time.Since(began))
 		}
 		c.Cut()
-		if dead, err := Challenge(t.Context(), st.Client(), l.ID()); !dead || err != nil {
+		if dead, err := Challenge(t.Context(), st.Client(), g.ID()); !dead || err != nil {
 			t.Error(dead, err)
 		}
 		c.Heal()
@@ -209,8 +209,8 @@ func TestDrift(t *testing.T) {
 			slow := func() time.Duration { return time.Since(base) * 90 / 100 }
 			c := st.Client()
 			s := open(t, c, WithClock(slow))
-			l, ctx := span(t, s)
-			died := awaitDeath(t, st.Client(), l.ID())
+			g, ctx := span(t, s)
+			died := awaitDeath(t, st.Client(), g.ID())
 			time.Sleep(10*time.Second + time.Duration(phase)*100*time.Millisecond)
 			c.Cut()
 			for live(ctx) {

@@ -107,9 +107,9 @@ func TestOnlyRegularHeartbeatsAreDelayed(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		c := &timedStore{Store: st.Client()}
 		s := open(t, c)
-		l, _ := span(t, s)
+		g, _ := span(t, s)
 		time.Sleep(s.TTL() / 2) // one heartbeat
-		if err := l.Fence(t.Context()); err != nil {
+		if err := g.Fence(t.Context()); err != nil {
 			t.Error(err)
 		}
 		time.Sleep(s.TTL() / 2) // another one

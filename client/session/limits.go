@@ -23,7 +23,7 @@ const (
 	// slow commit. A session with a shorter TTL keeps its client's calls at the leader.
 	minForwardedOutage = 2 * pipe.MaxSilence
 
-	// maxDiscards is the number of pending deletions at which Room blocks.
+	// maxDiscards is the number of pending deletions at which AwaitDiscardCapacity blocks.
 	maxDiscards = 1024
 	// maxDeniedPause is the longest pause between the attempts to delete a file that the
 	// session may not delete. Its lock stays blocked that long after the right has returned.

@@ -36,7 +36,7 @@ func TestRevsGoBack(t *testing.T) {
 			doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
 				node := c.Nodes()[0]
 				db := c.Client()
-				waiter := startLife(t, db, time.Hour) // no heartbeat reveals the change
+				waiter := startGeneration(t, db, time.Hour) // no heartbeat reveals the change
 				var data bytes.Buffer
 				succeed(t, db.Backup(t.Context(), &data))
 				backup := filepath.Join(t.TempDir(), "backup")
@@ -60,7 +60,7 @@ func TestRevsGoBack(t *testing.T) {
 				node.Restart()
 				node.WaitReady()
 				other := c.Client()
-				owner := startLife(t, other, session.DefaultTTL)
+				owner := startGeneration(t, other, session.DefaultTTL)
 				raiseRev(t, other, 20)
 
 				ctx, cancel := context.WithTimeout(t.Context(), session.DefaultTTL)
@@ -92,14 +92,14 @@ func TestMoveIsNoFailover(t *testing.T) {
 	})
 }
 
-func startLife(t *testing.T, db *client.Client, ttl time.Duration) *session.Generation {
+func startGeneration(t *testing.T, db *client.Client, ttl time.Duration) *session.Generation {
 	t.Helper()
 	s, err := session.Open(t.Context(), db, session.TTL(ttl), session.Anonymous())
 	succeed(t, err)
 	t.Cleanup(func() { s.Close() })
-	l, err := s.Generation(t.Context())
+	g, err := s.Generation(t.Context())
 	succeed(t, err)
-	return l
+	return g
 }
 
 func raiseRev(t *testing.T, db *client.Client, by int) {
@@ -147,19 +147,19 @@ func TestDeniedDiscard(t *testing.T) {
 		s, err := session.Open(t.Context(), counted, session.Anonymous())
 		succeed(t, err)
 		defer s.Close()
-		l, err := s.Generation(t.Context())
+		g, err := s.Generation(t.Context())
 		succeed(t, err)
 
-		l.Discard("/old/a", set("/old/a", ""))
+		g.Discard("/old/a", set("/old/a", ""))
 		set("/old-unreadable", "")
-		l.Discard("/old-unreadable", 0)
+		g.Discard("/old-unreadable", 0)
 		time.Sleep(time.Minute)
 		if n := counted.old.Load(); n > 40 {
 			t.Errorf("%d requests for two denied files in a minute", n)
 		}
 		revs := []int64{set("/old/b", ""), set("/new/a", "")}
-		l.Discard("/old/b", revs[0])
-		l.Discard("/new/a", revs[1])
+		g.Discard("/old/b", revs[0])
+		g.Discard("/new/a", revs[1])
 		awaitDeletion("/new/a", 100*time.Millisecond)
 
 		allow("write /old/**\nwrite /old-unreadable\n")
@@ -168,7 +168,7 @@ func TestDeniedDiscard(t *testing.T) {
 		awaitDeletion("/old-unreadable", 0)
 
 		// The next denial begins with a short pause again.
-		l.Discard("/new/b", set("/new/b", ""))
+		g.Discard("/new/b", set("/new/b", ""))
 		time.Sleep(100 * time.Millisecond)
 		allow("write /new/**\n")
 		awaitDeletion("/new/b", time.Second)

@@ -84,7 +84,7 @@ func InStep(group string) Option { return func(c *config) { c.group = group } }
 func Guarded() Option { return func(c *config) { c.guarded = true } }
 
 // EvenIfFull makes Open succeed if the store has no room for the session's file. The
-// session then has no life until there is room; see Session.Full. Use it for a worker
+// session then has no generation until there is room; see Session.Full. Use it for a worker
 // of package queue, which can do jobs meanwhile and so makes room.
 func EvenIfFull() Option { return func(c *config) { c.evenIfFull = true } }
 

@@ -40,18 +40,18 @@ func open(t *testing.T, st Store, opts ...Option) *Session {
 	return s
 }
 
-// span returns the current life and span of s.
+// span returns the current generation and span of s.
 func span(t *testing.T, s *Session) (*Generation, context.Context) {
 	t.Helper()
-	l, err := s.Generation(t.Context())
+	g, err := s.Generation(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, err := l.Span(t.Context())
+	ctx, err := g.Span(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return l, ctx
+	return g, ctx
 }
 
 // live reports whether ctx is still active once all goroutines are idle.
@@ -64,7 +64,7 @@ func live(ctx context.Context) bool {
 func TestBeats(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		s := open(t, st.Client(), Who("me"))
-		l, ctx := span(t, s)
+		g, ctx := span(t, s)
 		synctest.Sleep(5 * time.Minute)
 		if !live(ctx) {
 			t.Error("a healthy session was lost:", context.Cause(ctx))
@@ -73,7 +73,7 @@ func TestBeats(t *testing.T) {
 			t.Errorf("%d writes in 30 TTLs", n)
 		}
 		files := st.Files("/session/*")
-		if len(files) != 1 || files[0].Path != l.Path() {
+		if len(files) != 1 || files[0].Path != g.Path() {
 			t.Fatal("files:", files)
 		}
 		if r, err := ParseRecord(files[0].Value); err != nil || r.Who != "me" || r.TTL() != 10*time.Second {
@@ -104,16 +104,16 @@ func TestLapse(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		c := st.Client()
 		s := open(t, c)
-		l, ctx := span(t, s)
+		g, ctx := span(t, s)
 		c.Delay(2 * time.Second)
 		wait := s.cfg.nextHeartbeat(time.Now())
 		sent := s.Now() + wait
 		time.Sleep(wait + 3*time.Second)
 		c.Cut()
-		if got, want := l.Deadline(), sent+9*time.Second; got != want {
+		if got, want := g.Deadline(), sent+9*time.Second; got != want {
 			t.Errorf("deadline %v, want %v", got, want)
 		}
-		synctest.Sleep(l.Deadline() - s.Now() - time.Nanosecond)
+		synctest.Sleep(g.Deadline() - s.Now() - time.Nanosecond)
 		if !live(ctx) {
 			t.Error("lost before the deadline:", context.Cause(ctx))
 		}
@@ -121,26 +121,26 @@ func TestLapse(t *testing.T) {
 		if live(ctx) || !errors.Is(context.Cause(ctx), ErrLost) {
 			t.Error("held at the deadline:", context.Cause(ctx))
 		}
-		// When the store is reachable again, the same life continues with a new
+		// When the store is reachable again, the same generation continues with a new
 		// span.
 		time.Sleep(time.Minute)
 		c.Heal()
 		again, next := span(t, s)
-		if again != l || !live(next) || live(ctx) {
-			t.Error("want the same life with a new span")
+		if again != g || !live(next) || live(ctx) {
+			t.Error("want the same generation with a new span")
 		}
 	})
 }
 
-// After a suspension, Safe returns false at once, and the span's context is
+// After a suspension, InSpan returns false at once, and the span's context is
 // cancelled soon.
 func TestSuspend(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		clk := newClock()
 		s := open(t, st.Client(), WithClock(clk.now))
-		l, ctx := span(t, s)
+		g, ctx := span(t, s)
 		clk.sleep(time.Hour)
-		if l.InSpan(ctx) {
+		if g.InSpan(ctx) {
 			t.Error("the span is still safe after a suspension")
 		}
 		s = open(t, st.Client(), WithClock(clk.now))
@@ -153,22 +153,22 @@ func TestSuspend(t *testing.T) {
 	})
 }
 
-// When the session file is deleted, the life ends and the next one has another id.
-func TestAnotherLife(t *testing.T) {
+// When the session file is deleted, the generation ends and the next one has another id.
+func TestNextGeneration(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		s := open(t, st.Client())
-		l, ctx := span(t, s)
-		st.Del(l.Path())
-		l.RequestHeartbeat()
-		<-l.Dead()
+		g, ctx := span(t, s)
+		st.Del(g.Path())
+		g.RequestHeartbeat()
+		<-g.Dead()
 		if live(ctx) || !errors.Is(context.Cause(ctx), ErrLost) {
 			t.Error("cause:", context.Cause(ctx))
 		}
-		if _, err := l.Span(t.Context()); !errors.Is(err, ErrLost) {
+		if _, err := g.Span(t.Context()); !errors.Is(err, ErrLost) {
 			t.Error(err)
 		}
-		if next, ctx := span(t, s); next.ID() == l.ID() || !live(ctx) {
-			t.Error("the next life has the same id, or no span")
+		if next, ctx := span(t, s); next.ID() == g.ID() || !live(ctx) {
+			t.Error("the next generation has the same id, or no span")
 		}
 	})
 }
@@ -190,12 +190,12 @@ func TestLostReplies(t *testing.T) {
 		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 			c := st.Client()
 			s := open(t, c)
-			l, _ := span(t, s)
+			g, _ := span(t, s)
 			c.Fault(first(fault))
 			time.Sleep(time.Minute)
 			c.WaitLate()
-			if again, next := span(t, s); again != l || !live(next) {
-				t.Errorf("fault %d: the life has ended", fault)
+			if again, next := span(t, s); again != g || !live(next) {
+				t.Errorf("fault %d: the generation has ended", fault)
 			}
 		})
 	}
@@ -234,11 +234,11 @@ func TestLostCreation(t *testing.T) {
 func TestCopy(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		s := open(t, st.Client())
-		l, ctx := span(t, s)
+		g, ctx := span(t, s)
 		r := Record{V: 1, TTLms: 10000, Beat: 7, Mark: "another"}
-		st.Set(l.Path(), string(recipe.JSON(r)))
-		l.RequestHeartbeat()
-		<-l.Dead()
+		st.Set(g.Path(), string(recipe.JSON(r)))
+		g.RequestHeartbeat()
+		<-g.Dead()
 		if live(ctx) || !errors.Is(context.Cause(ctx), errOtherWriter) {
 			t.Error("cause:", context.Cause(ctx))
 		}
@@ -249,12 +249,12 @@ func TestCopy(t *testing.T) {
 func TestFence(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		s := open(t, st.Client())
-		l, _ := span(t, s)
-		before := l.Rev()
-		if err := l.Fence(t.Context()); err != nil || l.Rev() <= before {
-			t.Error(err, before, l.Rev())
+		g, _ := span(t, s)
+		before := g.Rev()
+		if err := g.Fence(t.Context()); err != nil || g.Rev() <= before {
+			t.Error(err, before, g.Rev())
 		}
-		if got := st.Files(l.Path())[0].Rev; got != l.Rev() {
+		if got := st.Files(g.Path())[0].Rev; got != g.Rev() {
 			t.Error("the file is at", got)
 		}
 	})
@@ -266,19 +266,19 @@ func TestFenceAfterLostReply(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		c := st.Client()
 		s := open(t, c)
-		l, _ := span(t, s)
-		known := l.Rev()
+		g, _ := span(t, s)
+		known := g.Rev()
 		c.Fault(first(fakestore.LoseReply))
-		l.RequestHeartbeat()
+		g.RequestHeartbeat()
 		synctest.Wait()
-		before := st.Files(l.Path())[0].Rev
-		if before == known || l.Rev() != known {
-			t.Fatalf("the file is at rev %d and the session knows rev %d, so no reply was lost", before, l.Rev())
+		before := st.Files(g.Path())[0].Rev
+		if before == known || g.Rev() != known {
+			t.Fatalf("the file is at rev %d and the session knows rev %d, so no reply was lost", before, g.Rev())
 		}
-		if err := l.Fence(t.Context()); err != nil {
+		if err := g.Fence(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if after := st.Files(l.Path())[0].Rev; after <= before {
+		if after := st.Files(g.Path())[0].Rev; after <= before {
 			t.Errorf("the file is still at %d", after)
 		}
 	})
@@ -289,22 +289,22 @@ func TestDiscard(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		c := st.Client()
 		s := open(t, c)
-		l, _ := span(t, s)
+		g, _ := span(t, s)
 		rev := st.Set("/lock/a/e/1", "x")
 		st.Set("/lock/a/e/2", "x")
 		other := st.Set("/lock/a/e/3", "x")
 		c.Cut()
-		l.Discard("/lock/a/e/1", rev)
-		l.Discard("/lock/a/e/2", 0)
-		l.Discard("/lock/a/e/none", 0)
-		l.Discard("/lock/a/e/3", other-1) // the rev of an earlier file at the same path
+		g.Discard("/lock/a/e/1", rev)
+		g.Discard("/lock/a/e/2", 0)
+		g.Discard("/lock/a/e/none", 0)
+		g.Discard("/lock/a/e/3", other-1) // the rev of an earlier file at the same path
 		time.Sleep(5 * time.Second)
 		c.Heal()
 		synctest.Sleep(5 * time.Second)
 		if left := st.Files("/lock/**"); len(left) != 1 || left[0].Path != "/lock/a/e/3" {
 			t.Error("remaining files:", left)
 		}
-		l.Discard("/lock/a/e/3", other)
+		g.Discard("/lock/a/e/3", other)
 		s.Close()
 		if left := st.Files("/lock/**"); len(left) != 0 {
 			t.Error("files after Close:", left)
@@ -318,10 +318,10 @@ func TestCloseDuringDiscard(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		c := st.Client()
 		s := open(t, c, TTL(time.Minute))
-		l, _ := span(t, s)
+		g, _ := span(t, s)
 		st.Set("/lock/a/e/1", "x")
 		c.Fault(first(fakestore.LoseRequest))
-		l.Discard("/lock/a/e/1", 0)
+		g.Discard("/lock/a/e/1", 0)
 		synctest.Wait()
 		began := time.Now()
 		if err := s.Close(); err != nil || time.Since(began) > time.Second {
@@ -333,30 +333,30 @@ func TestCloseDuringDiscard(t *testing.T) {
 	})
 }
 
-// Pending deletions don't end the life, but Room blocks callers that would add to
-// them.
+// Pending deletions don't end the generation, but AwaitDiscardCapacity blocks callers that would
+// add to them.
 func TestDiscardRoom(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		c := st.Client()
 		s := open(t, c)
-		l, _ := span(t, s)
+		g, _ := span(t, s)
 		c.Cut()
 		for i := range 2 * maxDiscards {
 			path := fmt.Sprint("/lock/a/e/", i)
-			l.Discard(path, st.Set(path, ""))
+			g.Discard(path, st.Set(path, ""))
 		}
 		short, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := l.AwaitDiscardCapacity(short); !errors.Is(err, context.DeadlineExceeded) {
-			t.Error("Room did not block:", err)
+		if err := g.AwaitDiscardCapacity(short); !errors.Is(err, context.DeadlineExceeded) {
+			t.Error("AwaitDiscardCapacity did not block:", err)
 		}
 		synctest.Sleep(10 * s.TTL())
-		if l.ended() {
-			t.Error("the life has ended")
+		if g.ended() {
+			t.Error("the generation has ended")
 		}
 		c.Heal()
 		before := st.Count().Txns
-		if err := l.AwaitDiscardCapacity(t.Context()); err != nil {
+		if err := g.AwaitDiscardCapacity(t.Context()); err != nil {
 			t.Error(err)
 		}
 		synctest.Sleep(s.TTL() / 4)
@@ -375,7 +375,7 @@ func TestDiscardTogether(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		c := st.Client()
 		s := open(t, c)
-		l, _ := span(t, s)
+		g, _ := span(t, s)
 		c.Cut()
 		kept := ""
 		for i := range 300 {
@@ -387,14 +387,14 @@ func TestDiscardTogether(t *testing.T) {
 			case 1:
 				rev = 0
 			case 2:
-				l.Discard(path, rev)
+				g.Discard(path, rev)
 			case 3:
 				if i < 100 {
 					st.Set(path, "another")
 					kept += path
 				}
 			}
-			l.Discard(path, rev)
+			g.Discard(path, rev)
 		}
 		c.Heal()
 		synctest.Sleep(s.TTL())
@@ -432,21 +432,21 @@ func TestKeep(t *testing.T) {
 		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 			c := st.Client()
 			s := open(t, c)
-			l, ctx := span(t, s)
+			g, ctx := span(t, s)
 			c.Fault(first(fault))
 			if err := s.Keep(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			c.Cut()
 			synctest.Sleep(time.Hour)
-			if fault == fakestore.None && (!live(ctx) || !l.InSpan(ctx)) {
+			if fault == fakestore.None && (!live(ctx) || !g.InSpan(ctx)) {
 				t.Error("the span ended:", context.Cause(ctx))
 			}
 			c.Heal()
 			if err := s.Close(); err != nil {
 				t.Error(err)
 			}
-			if f := st.Files(l.Path()); len(f) != 1 {
+			if f := st.Files(g.Path()); len(f) != 1 {
 				t.Error("the session file is gone")
 			} else if r, err := ParseRecord(f[0].Value); err != nil || !r.Kept() {
 				t.Error(r, err)

@@ -3,8 +3,8 @@
 //
 // The name of such a file is <session>-<n>, so a list of names shows which session
 // owns each file. The session deletes its files when it is closed or lost. If the
-// program crashes, the Guard of another program waits until the session has expired
-// and then deletes them. If no program runs a Guard, any other session that owns
+// program crashes, the Reaper of another program waits until the session has expired
+// and then deletes them. If no program runs a Reaper, any other session that owns
 // files deletes them with DeleteOrphans.
 package owned
 
@@ -26,7 +26,7 @@ import (
 )
 
 // CheckName rejects names that can't be a single element of a path. The error
-// matches line.ErrBadName.
+// matches lockqueue.ErrBadName.
 func CheckName(name string) error {
 	switch {
 	case strings.Contains(name, "/"):
@@ -48,7 +48,7 @@ func CheckLockName(name string) error {
 	return nil
 }
 
-// File is a file that one life of a session owns.
+// File is a file that one generation of a session owns.
 type File struct {
 	Path string
 	Rev  int64
@@ -78,14 +78,14 @@ func Create(ctx context.Context, s *session.Session, dir string, value []byte) (
 func TryCreate(ctx context.Context, s *session.Session, dir string, value []byte) (*File, error) {
 	s.AfterSweep("owned files", DeleteOrphans)
 	if path.Dir(dir) == FlagReports {
-		// It has no Guard, and the caller's rights may end with it.
+		// It has no Reaper, and the caller's rights may end with it.
 		s.AfterSweep(dir, func(ctx context.Context, st session.Store) error { return deleteOrphans(ctx, st, dir+"/*") })
 	}
-	life, err := s.Generation(ctx)
+	gen, err := s.Generation(ctx)
 	if err != nil {
 		return nil, err
 	}
-	f := &File{Path: dir + "/" + life.ID() + "-" + suffix(), st: s.Store(), gen: life}
+	f := &File{Path: dir + "/" + gen.ID() + "-" + suffix(), st: s.Store(), gen: gen}
 	return f, f.create(ctx, value)
 }
 
@@ -155,7 +155,7 @@ func (f *File) resolve(ctx context.Context, unknown error) error {
 // Lost returns a channel that is closed at the end of the file's session.
 func (f *File) Lost() <-chan struct{} { return f.gen.Dead() }
 
-// Generation returns the life of the session that owns the file.
+// Generation returns the generation of the session that owns the file.
 func (f *File) Generation() *session.Generation { return f.gen }
 
 // Set replaces the file's value. Only the owner writes the file, so an unexpected
@@ -266,9 +266,9 @@ const (
 )
 
 // DeleteOrphans deletes files in directories where no file has a live session.
-// Guards take care of other directories. It deletes only a third of the files in a
+// Reapers take care of other directories. It deletes only a third of the files in a
 // directory, because a network problem may expire many sessions at once; the next
-// sweeps delete the rest. Files below FlagReports have no guards, and each describes only
+// sweeps delete the rest. Files below FlagReports have no reapers, and each describes only
 // its own session, so all orphans there are deleted at once.
 //
 // It skips each of Services, Barriers and FlagReports unless the caller may read all of it.
@@ -300,11 +300,11 @@ func deleteOrphans(ctx context.Context, st session.Store, globs ...string) error
 	for _, f := range sessions {
 		alive[f.Path] = true
 	}
-	lives := func(f client.File) bool { return alive[session.PathOf(SessionOf(f.Path))] }
+	isAlive := func(f client.File) bool { return alive[session.PathOf(SessionOf(f.Path))] }
 	for dir, files := range dirs {
 		if path.Dir(dir) == FlagReports {
-			files = slices.DeleteFunc(files, lives)
-		} else if slices.ContainsFunc(files, lives) {
+			files = slices.DeleteFunc(files, isAlive)
+		} else if slices.ContainsFunc(files, isAlive) {
 			continue
 		} else {
 			files = files[:(len(files)+2)/3]

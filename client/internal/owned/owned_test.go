@@ -99,7 +99,7 @@ func TestUserFilesRemain(t *testing.T) {
 		defer cancel()
 		NewReaper(c, func() string { return "" }, nil).Run(ctx, Services+"/x", nil)
 		if left := st.Files("/**"); len(left) != 3 {
-			t.Errorf("after a guard: %v", left)
+			t.Errorf("after a reaper: %v", left)
 		}
 	})
 }

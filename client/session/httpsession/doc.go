@@ -9,9 +9,9 @@
 //
 // A Go program watches the sessions that it waits for. A Service does that for its
 // callers, and continues between their requests, so that the expiry timeout keeps
-// running. It also ends the sessions whose heartbeats have stopped, and guards the
-// services that its callers have joined or listed. [Sweep] removes all other dead
-// programs, in any language.
+// running. It also ends the sessions whose heartbeats have stopped, and removes the dead instances
+// of the services that its callers have joined or listed. [Sweep] removes all other dead programs,
+// in any language.
 //
 // Requests wait with Await, as Go programs do. Those in a long queue share their reads of it.
 //

@@ -13,7 +13,7 @@ import (
 	"github.com/doozer-store/doozer/internal/timing"
 )
 
-// entryReaper waits until a session is gone, and then deletes its queue entries.
+// An entryReaper waits until a session is gone, and then deletes its queue entries.
 type entryReaper struct {
 	st session.Store
 	id string
@@ -26,7 +26,7 @@ func (r entryReaper) run(ctx context.Context) {
 	_ = recipe.Retry(ctx, func() error { return lockqueue.RemoveEntries(ctx, r.st, r.id) }) // the sweep tries again
 }
 
-// watchSessions runs monitors for the front of a queue with the given number of
+// watchSessions runs entryReapers for the front of a queue with the given number of
 // holders.
 func (c *call) watchSessions(list []lockqueue.Entry, holders int) {
 	for _, e := range list[:min(len(list), holders+watchedWaiters)] {
@@ -36,9 +36,10 @@ func (c *call) watchSessions(list []lockqueue.Entry, holders int) {
 	}
 }
 
-// heartbeatTimeout is a monitor that starts when its task ends, which happens if this node
-// gets no further heartbeat of the session. It reads nothing until then. So the locks
-// of a dead program are usually free before the next program asks for them.
+// A heartbeatTimeout waits for this node to get the next heartbeat of a session. Each heartbeat
+// prolongs its task. If the task ends, the heartbeat is late, and the heartbeatTimeout checks the
+// session and reaps its entries. It reads nothing until then. So the locks of a dead program are
+// usually free before the next program asks for them.
 type heartbeatTimeout struct {
 	entryReaper
 	service context.Context
@@ -68,7 +69,7 @@ type instanceReaper struct {
 
 func (r *instanceReaper) run(ctx context.Context) { r.Run(ctx, r.dir, nil) }
 
-// reapService runs a guard for the service in dir for at least d. It returns nil
+// reapService runs an instanceReaper for the service in dir for at least d. It returns nil
 // if the node has too many.
 func (c *call) reapService(dir string, d time.Duration) *instanceReaper {
 	return c.s.instanceReapers.keepRunning(dir, d, func() *instanceReaper {
@@ -77,7 +78,7 @@ func (c *call) reapService(dir string, d time.Duration) *instanceReaper {
 	})
 }
 
-// reapServicesOf guards the services that a session has joined, until after the
+// reapServicesOf runs reapers for the services that a session has joined, until after the
 // session would expire without another heartbeat.
 func (c *call) reapServicesOf(f *sessionFile) {
 	var wg sync.WaitGroup // reads in a row could make a heartbeat time out
@@ -86,8 +87,8 @@ func (c *call) reapServicesOf(f *sessionFile) {
 			if !c.mayReapFor(instance) {
 				return
 			}
-			if g := c.reapService(path.Dir(instance), 2*f.TTL()+taskLinger); g != nil {
-				g.ActFor(c.Session, f.TTL())
+			if r := c.reapService(path.Dir(instance), 2*f.TTL()+taskLinger); r != nil {
+				r.ActFor(c.Session, f.TTL())
 			}
 		})
 	}
@@ -97,7 +98,7 @@ func (c *call) reapServicesOf(f *sessionFile) {
 // mayReapFor reports whether an instance is the caller's. Only the first heartbeat at this node
 // has to read it.
 func (c *call) mayReapFor(instance string) bool {
-	if g := c.s.instanceReapers.get(path.Dir(instance)); g != nil && g.ActsFor(c.Session) {
+	if r := c.s.instanceReapers.get(path.Dir(instance)); r != nil && r.ActsFor(c.Session) {
 		return true
 	}
 	own, _ := c.ownsInstance(instance) // the next heartbeat tries again
@@ -134,7 +135,7 @@ func (ts *taskSet[R]) get(key string) (r R) {
 }
 
 // keepRunning makes the task with the given key run for at least d from now, and returns
-// its runner. If there is no such task, keep starts one with the result of create.
+// its runner. If there is no such task, it starts one with the result of create.
 // It returns the zero R if maxTasks are running. The caller must be counted in wg.
 func (ts *taskSet[R]) keepRunning(key string, d time.Duration, create func() R) (r R) {
 	ts.mu.Lock()
@@ -162,7 +163,7 @@ func (ts *taskSet[R]) keepRunning(key string, d time.Duration, create func() R) 
 		ts.mu.Lock()
 		defer ts.mu.Unlock()
 		t.timer.Stop()
-		if ts.running[key] == t { // keep replaces a task that is about to return
+		if ts.running[key] == t { // keepRunning replaces a task that is about to return
 			delete(ts.running, key)
 		}
 	})

@@ -22,7 +22,7 @@ func TestForgedSession(t *testing.T) {
 	for name, row := range map[string]struct {
 		instances []string
 		message   string // with which they were written
-		want      int    // number of guards, and of deleted files
+		want      int    // number of reapers, and of deleted files
 	}{
 		"own":              {[]string{"/service/a/ID-1"}, "for eve", 1},
 		"too many":         {many, "for eve", maxInstances},
@@ -52,13 +52,13 @@ func TestForgedSession(t *testing.T) {
 					t.Fatalf("heartbeat: %+v", r)
 				}
 				n.instanceReapers.mu.Lock()
-				guards := len(n.instanceReapers.running)
+				reapers := len(n.instanceReapers.running)
 				n.instanceReapers.mu.Unlock()
 				if r := n.send(ctx, "DELETE /v1/sessions/%s", id); r.status != 200 {
 					t.Fatalf("close: %+v", r)
 				}
-				if deleted := others - len(st.Files("/**")); guards != row.want || deleted != row.want {
-					t.Errorf("the node has watched %d services and deleted %d files, want %d", guards, deleted, row.want)
+				if deleted := others - len(st.Files("/**")); reapers != row.want || deleted != row.want {
+					t.Errorf("the node has watched %d services and deleted %d files, want %d", reapers, deleted, row.want)
 				}
 			})
 		})

@@ -12,7 +12,7 @@ import (
 )
 
 // addrs returns the addresses of the service web. It reads the files, because a
-// request would start a guard.
+// request would start a reaper.
 func addrs(st *fakestore.Store) string {
 	var list []string
 	for _, in := range registry.Instances(st.Files("/service/web/*")) {
@@ -71,7 +71,7 @@ func TestDeadInstances(t *testing.T) {
 	}
 }
 
-// A node removes the last instance too, and then stops its guard.
+// A node removes the last instance too, and then stops its reaper.
 func TestLastInstance(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		n := startNode(t, st)
@@ -84,7 +84,7 @@ func TestLastInstance(t *testing.T) {
 		n.instanceReapers.mu.Lock()
 		defer n.instanceReapers.mu.Unlock()
 		if len(n.instanceReapers.running) > 0 {
-			t.Errorf("%d guards run", len(n.instanceReapers.running))
+			t.Errorf("%d reapers run", len(n.instanceReapers.running))
 		}
 	})
 }

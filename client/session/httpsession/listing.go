@@ -21,8 +21,8 @@ type queueListing struct {
 	time      time.Time         // of the read
 	exclusive []lockqueue.Entry // the entries that are not shared
 	// frontIsAlive is set if the waiters need not look at sessions: the front of the queue is
-	// watched, and the first waiter and enough holders to fill the lock send heartbeats. Only a
-	// long queue is calm.
+	// watched, and the first waiter and enough holders to fill the lock send heartbeats. It is set
+	// only for a long queue.
 	frontIsAlive bool
 }
 
@@ -101,7 +101,7 @@ func (c *call) listingFor(own lockqueue.Entry) (*queueListing, error) {
 	if last != nil && last.Load().isLong() {
 		select {
 		case last.sem <- struct{}{}:
-			defer func(turn chan struct{}) { <-turn }(last.sem)
+			defer func(sem chan struct{}) { <-sem }(last.sem)
 		case <-c.ctx.Done():
 			return nil, c.ctx.Err()
 		}

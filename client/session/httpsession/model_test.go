@@ -29,7 +29,7 @@ type model struct {
 	// lastAttempt is a bug: the deadline counts from the last attempt of a request.
 	lastAttempt bool
 
-	mu     sync.Mutex // guards the fields below
+	mu     sync.Mutex // reapers the fields below
 	random *rand.Rand
 	until  time.Time // end of the current holder's work
 	token  int64

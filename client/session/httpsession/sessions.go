@@ -30,7 +30,7 @@ type heartbeatAck struct {
 }
 
 // acknowledge returns the acknowledgement of a heartbeat. This node now receives the
-// session's heartbeats, so it guards the session and its services.
+// session's heartbeats, so it cleans up if the session, or another member of its services, expires.
 func (c *call) acknowledge(f *sessionFile) heartbeatAck {
 	c.expectHeartbeat(f)
 	c.reapServicesOf(f)

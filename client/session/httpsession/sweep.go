@@ -46,13 +46,13 @@ func Sweep(ctx context.Context, st session.Store, due func() bool) {
 func endSessions(ctx context.Context, st session.Store) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	suspects := taskSet[expiryCheck]{ctx: ctx, wg: &wg}
+	checks := taskSet[expiryCheck]{ctx: ctx, wg: &wg}
 	var seen map[string]sessionObservation
 	for {
 		list, _ := recipe.List(ctx, st, livestate.SessionGlob())
 		seen = observeSessions(list, seen)
 		for _, id := range quietSessions(ctx, st, list, seen) {
-			suspects.keepRunning(id, 2*session.MaxTTL, func() expiryCheck { return expiryCheck{st, id} })
+			checks.keepRunning(id, 2*session.MaxTTL, func() expiryCheck { return expiryCheck{st, id} })
 		}
 		if sleep.For(ctx, quietTime) != nil {
 			return
@@ -60,7 +60,7 @@ func endSessions(ctx context.Context, st session.Store) {
 	}
 }
 
-// A expiryCheck is a session that is watched until it sends a heartbeat or expires.
+// An expiryCheck watches a session until it sends a heartbeat or expires.
 type expiryCheck struct {
 	st session.Store
 	id string
@@ -74,7 +74,8 @@ type sessionObservation struct {
 	quiet time.Duration
 }
 
-// observeSessions returns a sighting for each path in list, given the result for the previous list.
+// observeSessions returns an observation for each path in list, given the result for the previous
+// list.
 func observeSessions(list []client.File, before map[string]sessionObservation) map[string]sessionObservation {
 	seen := make(map[string]sessionObservation, len(list))
 	for _, f := range list {

@@ -74,7 +74,7 @@ type entryPosition struct {
 	conf         lockqueue.Conf
 	ahead        []lockqueue.Entry // may lack the newest arrivals, unless own is shared
 	holds        bool
-	frontIsAlive bool // see listing
+	frontIsAlive bool // see queueListing
 }
 
 // locate returns the position of the caller's entry, which it reads if own is nil.
@@ -103,7 +103,7 @@ func (c *call) locate(own *lockqueue.Entry) (p entryPosition, err error) {
 	p.conf, err = lockqueue.ReadConf(c.ctx, c.st, c.name)
 	p.conf.Limit = max(p.conf.Limit, 1)
 	if errors.Is(err, client.ErrNotExist) {
-		err = nil // as in line.Read
+		err = nil // as in lockqueue.Read
 	}
 	return p, err
 }

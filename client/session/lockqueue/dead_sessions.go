@@ -72,8 +72,9 @@ func removeEntry(ctx context.Context, st session.Store, e Entry) error {
 	return err
 }
 
-// removeDeadBefore removes the dead as Try does, for a former entry with the given rev.
-// It doesn't read the queue if a live program would stand in the way of that entry anyway.
+// removeDeadBefore removes the entries of dead programs, as Try does. It considers those that were
+// ahead of a former entry with the given rev. It doesn't read the queue if a live program would
+// stand in the way of that entry anyway.
 func (w *waiter) removeDeadBefore(ctx context.Context, rev int64) error {
 	a, err := w.st.Await(ctx, client.Await{Glob: w.sp.root() + "/e/*", Before: rev})
 	if err != nil || a.Older < w.sp.Limit {
@@ -188,7 +189,7 @@ func DeleteUnused(ctx context.Context, st session.Store) error {
 func deleteUnused(ctx context.Context, st session.Store, concurrency int) error {
 	// Read the entries before the sessions. If the session of an entry is then missing, it can't
 	// return, because ids are not reused.
-	lines, err := readQueues(ctx, st, livestate.LockSweep())
+	queues, err := readQueues(ctx, st, livestate.LockSweep())
 	if err != nil {
 		return err
 	}
@@ -203,12 +204,12 @@ func deleteUnused(ctx context.Context, st session.Store, concurrency int) error 
 	defer stop(nil)
 	var g errgroup.Group
 	g.SetLimit(concurrency)
-	for _, l := range lines {
+	for _, q := range queues {
 		if running.Err() != nil {
 			break
 		}
 		g.Go(func() error {
-			err := l.deleteUnused(running, st, alive)
+			err := q.deleteUnused(running, st, alive)
 			if recipe.StopsSweep(err) {
 				stop(err)
 			}

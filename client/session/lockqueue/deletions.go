@@ -19,7 +19,7 @@ const (
 	groupWait = time.Minute
 )
 
-// A holder is a Place, or a lock that has one.
+// A holder is a Grant, or a lock that has one.
 type holder interface {
 	Context() context.Context
 	Path() string
@@ -36,8 +36,9 @@ func NoticeDeletion(s *session.Session, h holder) {
 	s.Value("deletions of entries", create).(*deletionWatcher).add(h)
 }
 
-// A deletionWatcher notices the deletions for one session. Each holder is either in a group with a
-// pending Await, or in next. Groups are formed at most once per heartbeat, so few are small.
+// A deletionWatcher notices when entries of one session are deleted by hand. Each holder is either
+// in a group with a pending Await, or in next. Groups are formed at most once per heartbeat, so few
+// are small.
 type deletionWatcher struct {
 	s *session.Session
 
@@ -98,19 +99,19 @@ func (d *deletionWatcher) check(ctx context.Context, group []holder, wait time.D
 // await sends the request. While heartbeats notice a silent node, it needs no pings. A kept session
 // sends no heartbeats, so a request that is pending at Keep is sent again.
 func (d *deletionWatcher) await(ctx context.Context, request client.Await) error {
-	life, err := d.s.Generation(ctx)
+	gen, err := d.s.Generation(ctx)
 	if err != nil {
 		return err
 	}
-	if !life.Kept() {
-		passive, cancel := context.WithCancel(route.WithoutPings(ctx))
+	if !gen.Kept() {
+		withoutPings, cancel := context.WithCancel(route.WithoutPings(ctx))
 		defer cancel()
 		d.s.Go(func(context.Context) {
-			if life.AwaitKeep(passive) == nil {
+			if gen.AwaitKeep(withoutPings) == nil {
 				cancel()
 			}
 		})
-		if _, err := d.s.Store().Await(passive, request); !life.Kept() {
+		if _, err := d.s.Store().Await(withoutPings, request); !gen.Kept() {
 			return err
 		}
 	}

@@ -1,6 +1,6 @@
 // Package lockqueue (internal to doozer) implements the queue of waiters for a lock. Semaphores and
-// elections use it too. Each entry of a queue belongs to a session. Programs use packages lock
-// and election.
+// elections use it too. Each entry of a queue belongs to a session. Programs use packages lock and
+// election.
 //
 //	/lock/<name>/conf              {"v":1,"mode":"mutex","limit":1}
 //	/lock/<name>/e/<session>-<n>   {"v":1,"nonce":..,"why":..}
@@ -26,7 +26,7 @@
 // # Waiting
 //
 // Each entry waits for the one directly before it, so a release wakes one client. It
-// also watches only that entry's session; see suspects. If Limit is more than 1, the
+// also watches only that entry's session; see entriesToMonitor. If Limit is more than 1, the
 // first waiter watches the whole queue. The others wait until a node reports that only
 // Limit entries are ahead, or that the entry directly ahead has left.
 //

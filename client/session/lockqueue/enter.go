@@ -15,7 +15,7 @@ import (
 var (
 	// ErrHeld means that the lock is held. Only Try returns it.
 	ErrHeld = errors.New("held by another client")
-	// ErrReleased is the cause of a Place's context after Release.
+	// ErrReleased is the cause of a Grant's context after Release.
 	ErrReleased = errors.New("released")
 	// ErrConf means that the queue is in use with another mode or limit.
 	ErrConf = errors.New("used in another way")
@@ -77,17 +77,17 @@ func Enter(ctx context.Context, s *session.Session, sp Spec) (*Grant, error) {
 		return nil, err
 	}
 	for {
-		life, err := s.Generation(ctx)
+		gen, err := s.Generation(ctx)
 		if err != nil {
 			return nil, err
 		}
-		q := &waiter{s: s, st: s.Store(), gen: life, sp: &sp, retriesTransient: true, usesAwait: !sp.Shared && sp.Limit == 1}
-		p, err := q.enter(ctx, q.waitForChange)
-		if err != nil && ctx.Err() != nil && q.entry.Rev != 0 {
-			delayedReaperOf(s).reapLater(q)
+		w := &waiter{s: s, st: s.Store(), gen: gen, sp: &sp, retriesTransient: true, usesAwait: !sp.Shared && sp.Limit == 1}
+		g, err := w.enter(ctx, w.waitForChange)
+		if err != nil && ctx.Err() != nil && w.entry.Rev != 0 {
+			delayedReaperOf(s).reapLater(w)
 		}
 		if !errors.Is(err, session.ErrLost) {
-			return p, err
+			return g, err
 		}
 	}
 }
@@ -100,68 +100,77 @@ func Try(ctx context.Context, s *session.Session, sp Spec) (*Grant, error) {
 	if err := sp.check(); err != nil {
 		return nil, err
 	}
-	life, err := s.Generation(ctx)
+	gen, err := s.Generation(ctx)
 	if err != nil {
 		return nil, err
 	}
-	q := &waiter{s: s, st: s.Store(), gen: life, sp: &sp}
-	list, err := entries(ctx, q.st, sp.Name)
+	w := &waiter{s: s, st: s.Store(), gen: gen, sp: &sp}
+	list, err := entries(ctx, w.st, sp.Name)
 	if err != nil {
 		return nil, err
 	}
-	if err := q.failIfHeld(ctx, blockingEntries(list, sp.Shared)); err != nil {
+	if err := w.failIfHeld(ctx, blockingEntries(list, sp.Shared)); err != nil {
 		return nil, err
 	}
-	return q.enter(ctx, q.failIfHeld)
+	return w.enter(ctx, w.failIfHeld)
 }
 
-// waiter manages one entry, in one life of the session, until the entry holds the
+// waiter manages one entry, in one generation of the session, until the entry holds the
 // lock. Only the goroutine of Enter changes its fields.
 type waiter struct {
 	s   *session.Session
 	st  session.Store
 	gen *session.Generation
 	sp  *Spec
-	// retriesTransient makes the waiter retry after transient errors once its entry exists.
+	// retriesTransient makes the waiter retry after transient errors once its entry exists. Enter
+	// sets it, and Try does not.
 	retriesTransient bool
-	cached           queueCache
+	// cached is what the session remembers about the queue from earlier calls.
+	cached queueCache
 
-	// monitors has a function that stops the monitor of each watched session, by id. running counts
-	// their goroutines, which report lasting errors to failed.
-	monitors     map[string]context.CancelFunc
+	// monitors has a function that stops the monitor of each watched session, by id.
+	monitors map[string]context.CancelFunc
+	// monitorGroup counts the monitors' goroutines.
 	monitorGroup sync.WaitGroup
-	monitorErrs  chan error
+	// monitorErrs receives a monitor's error if that is not transient. The wait then fails.
+	monitorErrs chan error
 
 	entry Entry // Rev is 0 until the entry is created
-	// justCreated is set until the first check after the entry's creation.
-	// createdFirst is set if the queue was empty at its creation.
-	justCreated, createdFirst bool
+	// justCreated is set from the entry's creation until the first checkTurn. The entry's rev is
+	// then recent, so a local read of the queue is enough.
+	justCreated bool
+	// createdFirst is set if the queue was empty at the entry's creation, so that the entry holds
+	// the lock at once. checkTurn clears it.
+	createdFirst bool
 	// watchFrom is the rev at which a watch must start to miss nothing since the
 	// last read.
 	watchFrom int64
 	// clearedAt is the rev that deleted the last entry ahead, or 0.
 	clearedAt int64
-	// granted is set when a node has reported a rev at which the entry held the
-	// lock.
+	// granted is set when a node has reported a rev at which the entry held the lock. checkTurn
+	// clears it.
 	granted bool
 	// usesAwait selects Await, which waits until no entry is ahead. Shared entries,
 	// and entries of queues with several holders, may hold the lock before that, so
 	// they use a watch. Try does not wait.
 	usesAwait bool
-	// waited is set after the first wait.
+	// waited is set after the first wait. The delay before sessions are watched is then over; see
+	// watchDelay.
 	waited bool
 	// awaitedHeartbeat is set when acquire has waited for a heartbeat. It does so only once, because
 	// on a very slow store every span is short.
 	awaitedHeartbeat bool
-	// onWaitCalled is set when Spec.OnWait was called. contended is set when other
-	// entries were ahead.
-	onWaitCalled, contended bool
+	// onWaitCalled is set when Spec.OnWait was called, which happens only once.
+	onWaitCalled bool
+	// contended is set when other entries were ahead. The session's next entry then doesn't try to
+	// be the first in an empty queue; see create.
+	contended bool
 }
 
 // enter creates an entry and checks repeatedly whether it holds the lock. Between
 // two checks it calls wait with the entries ahead. It withdraws the entry if wait
 // fails or a callback panics.
-func (w *waiter) enter(ctx context.Context, wait func(context.Context, []Entry) error) (p *Grant, err error) {
+func (w *waiter) enter(ctx context.Context, wait func(context.Context, []Entry) error) (g *Grant, err error) {
 	if err := w.create(ctx); err != nil {
 		return nil, err
 	}
@@ -170,17 +179,17 @@ func (w *waiter) enter(ctx context.Context, wait func(context.Context, []Entry) 
 	defer func() {
 		w.monitor(0)
 		w.monitorGroup.Wait()
-		if p == nil {
+		if g == nil {
 			w.withdraw(err)
 		}
 	}()
 	w.watchFrom = w.entry.Rev + 1
 	for {
-		place, ahead, err := w.checkTurn(ctx)
-		if err == nil && place != nil {
+		grant, ahead, err := w.checkTurn(ctx)
+		if err == nil && grant != nil {
 			w.cached.contended = w.contended
 			w.remember()
-			return place, nil
+			return grant, nil
 		}
 		if err == nil {
 			w.contended = w.contended || len(ahead) > 0
@@ -198,7 +207,7 @@ func (w *waiter) enter(ctx context.Context, wait func(context.Context, []Entry) 
 	}
 }
 
-// withdraw deletes the entry in the background. If the life is over, the session
+// withdraw deletes the entry in the background. If the generation is over, the session
 // deletes the entry anyway.
 func (w *waiter) withdraw(why error) {
 	if !errors.Is(why, session.ErrLost) {

@@ -11,7 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 )
 
-// checkTurn returns a Place if the entry holds the lock, and otherwise the entries
+// checkTurn returns a Grant if the entry holds the lock, and otherwise the entries
 // ahead of it. Only entries determine who holds the lock; the end of a session only
 // allows other clients to delete its entries. So two conflicting entries never hold
 // the lock at the same rev, and this does not depend on clocks.
@@ -100,7 +100,7 @@ func (w *waiter) readSession(ctx context.Context, opts ...client.ReadOption) err
 }
 
 // readQueue reads the queue and, concurrently, the session's file. It returns a
-// Place if the entry holds the lock, and otherwise the entries ahead.
+// Grant if the entry holds the lock, and otherwise the entries ahead.
 //
 // If fresh is set, the entry was just created. The session's file existed at the
 // entry's rev, so any node that has the entry can reply. Its reply shows the
@@ -137,7 +137,7 @@ func (w *waiter) readQueue(ctx context.Context, fresh bool) (*Grant, []Entry, er
 
 // entryLost returns the error for an entry that no longer exists, because its
 // session is gone or because it was deleted by hand. In both cases the caller
-// creates a new entry. entryLost first sends a heartbeat, which shows whether the life
+// creates a new entry. entryLost first sends a heartbeat, which shows whether the generation
 // continues.
 func (w *waiter) entryLost(ctx context.Context) error {
 	if err := w.gen.Fence(ctx); err != nil && !errors.Is(err, session.ErrLost) {
@@ -146,11 +146,11 @@ func (w *waiter) entryLost(ctx context.Context) error {
 	return fmt.Errorf("%w: the queue entry is gone", session.ErrLost)
 }
 
-// acquire returns a Place if the session has a span now. Otherwise it waits for the
-// next span and returns no Place, because the caller must check the queue again.
+// acquire returns a Grant if the session has a span now. Otherwise it waits for the
+// next span and returns no Grant, because the caller must check the queue again.
 //
 // Just after an outage, the span may be about to end, and the new holder would lose the
-// lock in a healthy store. acquire then waits for a heartbeat, and returns no Place either.
+// lock in a healthy store. acquire then waits for a heartbeat, and returns no Grant either.
 func (w *waiter) acquire(ctx context.Context) (*Grant, []Entry, error) {
 	now, cancel := context.WithCancel(ctx)
 	cancel()

@@ -40,8 +40,8 @@ func DecodeValue(content []byte) (token int64, text string) {
 	return v.Term, v.Value
 }
 
-// SetNote makes All, and so "doozer locks", show text in place of the entry's Why. An empty text
-// removes the note. A lock has only one note, so it should have only one holder.
+// SetNote makes ReadAll, and so "doozer locks", show text in place of the entry's Why. An empty
+// text removes the note. A lock has only one note, so it should have only one holder.
 //
 // Unless memo is nil, SetNote also leaves it for later holders. It must be encoded as a JSON object.
 func (g *Grant) SetNote(ctx context.Context, text string, memo any) error {

@@ -14,11 +14,11 @@ func TestNote(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		p := sessiontest.Start(t, st)
 		enter := func() *Grant {
-			place, err := Enter(t.Context(), p.Session, Spec{Name: "x", Mode: "mutex", Why: "reason"})
+			grant, err := Enter(t.Context(), p.Session, Spec{Name: "x", Mode: "mutex", Why: "reason"})
 			if err != nil {
 				t.Fatal(err)
 			}
-			return place
+			return grant
 		}
 		expect := func(err error, want string) {
 			t.Helper()
@@ -44,11 +44,11 @@ func TestNote(t *testing.T) {
 func TestMemo(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		p := sessiontest.Start(t, st)
-		place, err := Enter(t.Context(), p.Session, Spec{Name: "x", Mode: "mutex"})
+		grant, err := Enter(t.Context(), p.Session, Spec{Name: "x", Mode: "mutex"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = errors.Join(place.SetNote(t.Context(), "note", map[string]int{"rev": 7}), p.Session.Close(), Tidy(t.Context(), p.Client, "x"))
+		err = errors.Join(grant.SetNote(t.Context(), "note", map[string]int{"rev": 7}), p.Session.Close(), Tidy(t.Context(), p.Client, "x"))
 		f, getErr := p.Client.Get(t.Context(), ValuePath("x"))
 		if err != nil || getErr != nil || string(DecodeMemo(f.Value)) != `{"rev":7}` || len(st.Files("/lock/**")) != 1 {
 			t.Fatalf("%v, %v; the files are %v", err, getErr, st.Files("/lock/**"))

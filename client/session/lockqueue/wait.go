@@ -19,8 +19,9 @@ const (
 	waiterWatchDelay = time.Second
 )
 
-// waitForChange waits until the entry may hold the lock, and meanwhile deletes the suspects that
-// die. It returns at once if no entries are ahead, which happens after the end of a span.
+// waitForChange waits until the entry may hold the lock, and meanwhile deletes the entries ahead
+// whose owners die; see entriesToMonitor. It returns at once if no entries are ahead, which happens
+// after the end of a span.
 func (w *waiter) waitForChange(ctx context.Context, ahead []Entry) error {
 	if len(ahead) == 0 {
 		return nil

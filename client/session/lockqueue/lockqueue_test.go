@@ -92,9 +92,9 @@ func TestAll(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := ""
-	for _, l := range all {
-		text += fmt.Sprintf("%s %s %d %d:", l.Name, l.Conf.Mode, l.Conf.Limit, l.Holders)
-		for _, e := range l.Entries {
+	for _, q := range all {
+		text += fmt.Sprintf("%s %s %d %d:", q.Name, q.Conf.Mode, q.Conf.Limit, q.Holders)
+		for _, e := range q.Entries {
 			text += fmt.Sprintf(" %s@%d", strings.TrimPrefix(e.Session, zeros), e.Rev)
 		}
 		text += "\n"

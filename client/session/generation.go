@@ -13,19 +13,19 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
-// Generation is the lifetime of one session file, from its creation to its deletion. When
-// a Life ends, its Session creates the next one with a new id. Ids are never
-// reused, so the deletion of a session file is final. Life and its methods are for
+// A Generation is one session file, from its creation to its deletion. A Session outlasts its file:
+// when a Generation ends, the Session begins the next one, with a new file and a new id. Ids are
+// never reused, so the deletion of a session file is final. Generation and its methods are for
 // recipes.
 //
-// A Life has one or more spans, during which no other client can have deleted the
-// file. A span ends at its deadline: one TTL, less a safety margin, after the last
-// acknowledged heartbeat was sent. This time is measured on a clock that continues
-// while the machine is suspended.
+// A span is a period in which no other client can have deleted the file. A Generation has one or
+// more of them. A span ends at its deadline: one TTL, less a safety margin, after the last
+// acknowledged heartbeat was sent. This time is measured on a clock that continues while the
+// machine is suspended.
 //
-// A new span starts if a later heartbeat finds that the file still exists, so an outage
-// of the store ends spans but not lives. A lock that was held in one span is not held
-// in the next, but a queue position lasts as long as the Life.
+// A new span starts if a later heartbeat finds that the file still exists. So an outage of the
+// store ends a span, but not the Generation. A lock that was held in one span is not held in the
+// next, but a queue position lasts as long as the Generation.
 type Generation struct {
 	s        *Session
 	id       string
@@ -38,7 +38,7 @@ type Generation struct {
 	// heartbeatRequested requests an immediate heartbeat.
 	heartbeatRequested chan struct{}
 	// restored is closed when the store is restored from a backup. This ends the
-	// life, because the file is now missing or outdated. It is nil if the store
+	// generation, because the file is now missing or outdated. It is nil if the store
 	// doesn't report restores.
 	restored <-chan struct{}
 
@@ -50,17 +50,19 @@ type Generation struct {
 	// span is the context of the current span, or nil between spans.
 	span       context.Context
 	cancelSpan context.CancelCauseFunc
-	// lastSent and lastAcked are the numbers of the last heartbeat sent and the
-	// last heartbeat acknowledged.
-	lastSent, lastAcked int64
-	err                 error // why the life is over, or nil
+	// lastSent is the number of the last heartbeat sent.
+	lastSent int64
+	// lastAcked is the number of the last heartbeat acknowledged.
+	lastAcked int64
+	err       error // why the generation is over, or nil
 	// heartbeatErr is the error of the last heartbeat, or nil if it was acknowledged.
 	heartbeatErr error
-	// keepRequested makes the next heartbeat the last one: it marks the session as
-	// kept, so that it never expires. kept is set when that heartbeat is
-	// acknowledged.
-	keepRequested, kept bool
-	// attached holds the paths of files to delete when the life ends.
+	// keepRequested makes the next heartbeat the last one: it marks the session as kept, so that it
+	// never expires.
+	keepRequested bool
+	// kept is set when that heartbeat is acknowledged.
+	kept bool
+	// attached holds the paths of files to delete when the generation ends.
 	attached map[string]struct{}
 	// changed is notified when a heartbeat is acknowledged, when a span starts or ends,
 	// and when keepRequested is set.
@@ -73,15 +75,15 @@ type Generation struct {
 
 func newGeneration(s *Session) *Generation {
 	id := randomText()
-	l := &Generation{
+	g := &Generation{
 		s: s, id: id, path: PathOf(id), record: s.cfg.record(), revClock: revClock{Store: s.st},
 		dead: make(chan struct{}), heartbeatRequested: make(chan struct{}, 1),
 		attached: make(map[string]struct{}), pending: make(map[string]time.Duration),
 	}
 	if st, ok := s.st.(restoreNotifier); ok {
-		l.restored = st.Restored()
+		g.restored = st.Restored()
 	}
-	return l
+	return g
 }
 
 // randomText returns 128 random bits in hex.
@@ -97,8 +99,9 @@ func (g *Generation) ID() string { return g.id }
 // Path returns the path of the session file.
 func (g *Generation) Path() string { return g.path }
 
-// Store returns the session's store, with a memory of when this life has heard of which rev. With
-// it, AwaitDeath, AwaitOwner and Challenge also count the silence of a session before their call.
+// Store returns the session's store, wrapped so that it remembers when it has seen which rev. Given
+// this store, AwaitDeath, AwaitOwner and Challenge also count the time for which a session was
+// silent before they were called.
 func (g *Generation) Store() Store { return &g.revClock }
 
 // Rev returns the last acknowledged rev of the session file.
@@ -108,10 +111,10 @@ func (g *Generation) Rev() int64 {
 	return g.rev
 }
 
-// Dead returns a channel that is closed when the life ends.
+// Dead returns a channel that is closed when the generation ends.
 func (g *Generation) Dead() <-chan struct{} { return g.dead }
 
-// Kept reports whether Session.Keep was called for this life. The store may not have
+// Kept reports whether Session.Keep was called for this generation. The store may not have
 // confirmed that yet.
 func (g *Generation) Kept() bool {
 	g.mu.Lock()
@@ -134,7 +137,7 @@ func (g *Generation) AwaitKeep(ctx context.Context) error {
 	}
 }
 
-// ended reports whether the life is over.
+// ended reports whether the generation is over.
 func (g *Generation) ended() bool {
 	select {
 	case <-g.dead:
@@ -145,7 +148,7 @@ func (g *Generation) ended() bool {
 }
 
 // storeRestored reports whether the store was restored from a backup during the
-// life.
+// generation.
 func (g *Generation) storeRestored() bool {
 	select {
 	case <-g.restored:
@@ -168,7 +171,7 @@ func (g *Generation) Deadline() time.Duration {
 
 // Span returns the context of the current span. At the span's deadline it is
 // cancelled with a cause that wraps ErrLost. Between spans, Span waits for the next
-// one. It fails if the life is over, with an error that wraps ErrLost or ErrClosed,
+// one. It fails if the generation is over, with an error that wraps ErrLost or ErrClosed,
 // or if ctx is done.
 func (g *Generation) Span(ctx context.Context) (context.Context, error) {
 	for {
@@ -225,7 +228,8 @@ func (g *Generation) Fence(ctx context.Context) error {
 	}
 }
 
-// RequestHeartbeat sends a heartbeat at once, to find out whether the file still exists.
+// RequestHeartbeat has a heartbeat sent at once, to find out whether the file still exists. It
+// doesn't wait for the result.
 func (g *Generation) RequestHeartbeat() { sleep.Wake(g.heartbeatRequested) }
 
 // expireSpan ends the span if its deadline has passed. The caller holds g.mu.
@@ -251,7 +255,7 @@ func (g *Generation) endSpan(cause error) {
 	g.changed.Notify()
 }
 
-// create creates the file. After an error the file may exist, so the life must not
+// create creates the file. After an error the file may exist, so the generation must not
 // be used.
 func (g *Generation) create(ctx context.Context) error {
 	sent, mark := g.prepareHeartbeat()
@@ -272,7 +276,7 @@ func (g *Generation) create(ctx context.Context) error {
 	return err
 }
 
-// end marks the life as ended because of err.
+// end marks the generation as ended because of err.
 func (g *Generation) end(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

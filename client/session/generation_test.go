@@ -16,10 +16,10 @@ import (
 func TestBeatOvertakesDeletion(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		owner, other := st.Client(), st.Client()
-		l, _ := span(t, open(t, owner))
+		g, _ := span(t, open(t, owner))
 		overtaken := 0
 		other.Fault(func(op, path string) fakestore.Fault {
-			if op == "txn" && path == l.Path() {
+			if op == "txn" && path == g.Path() {
 				overtaken++
 				for _, f := range st.Files(path) {
 					st.Set(path, string(f.Value))
@@ -27,11 +27,11 @@ func TestBeatOvertakesDeletion(t *testing.T) {
 			}
 			return fakestore.None
 		})
-		died := awaitDeath(t, other, l.ID())
+		died := awaitDeath(t, other, g.ID())
 		owner.Cut()
 		for range 100 { // many times the TTL of 10 s plus the expiry allowance
 			synctest.Sleep(3 * time.Second)
-			if len(st.Files(l.Path())) == 0 || expired(died) {
+			if len(st.Files(g.Path())) == 0 || expired(died) {
 				t.Fatalf("deleted after %d attempts that came after a heartbeat", overtaken)
 			}
 		}
@@ -61,7 +61,7 @@ func TestRestored(t *testing.T) {
 			if c.inIt {
 				backup = st.Rev()
 			}
-			l, ctx := span(t, s)
+			g, ctx := span(t, s)
 			st.Set("/a", "lost")
 			if c.cut {
 				cl.Cut()
@@ -76,7 +76,7 @@ func TestRestored(t *testing.T) {
 			}
 			began := time.Now()
 			next, _ := span(t, s)
-			if live(ctx) || !errors.Is(context.Cause(ctx), errRestored) || !errors.Is(errRestored, ErrLost) || next == l || time.Since(began) > 0 {
+			if live(ctx) || !errors.Is(context.Cause(ctx), errRestored) || !errors.Is(errRestored, ErrLost) || next == g || time.Since(began) > 0 {
 				t.Errorf("a backup %s: %v after %v", c.name, context.Cause(ctx), time.Since(began))
 			}
 			if files := st.Files(Dir + "/*"); len(files) != 1 || files[0].Path != next.Path() {

@@ -10,15 +10,15 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 )
 
-// TestDiary compares a diary with a list of all responses. It may be late, but never early.
-func TestDiary(t *testing.T) {
+// TestRevClock compares a revClock with a list of all responses. It may be late, but never early.
+func TestRevClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		random := rand.New(rand.NewPCG(1, 1))
-		var d revClock
+		var clk revClock
 		var times []time.Time // of rev 0, 1 and so on
 		for rev := range int64(3000) {
 			time.Sleep(time.Duration(random.Int64N(int64(10 * time.Second >> random.IntN(14)))))
-			d.add(0, rev)
+			clk.add(0, rev)
 			times = append(times, time.Now())
 			asked := max(0, rev-random.Int64N(1<<random.IntN(14)))
 			gap := time.Second << random.IntN(5)
@@ -26,12 +26,12 @@ func TestDiary(t *testing.T) {
 			for first > asked && times[first].Sub(times[first-1]) <= gap {
 				first--
 			}
-			if got := d.reachedAt(asked, gap); got.Before(times[first]) {
+			if got := clk.reachedAt(asked, gap); got.Before(times[first]) {
 				t.Fatalf("since(%d, %v) is %v too early", asked, gap, times[first].Sub(got))
 			}
 		}
-		if len(d.observations) > 400 {
-			t.Errorf("%d notes", len(d.observations))
+		if len(clk.observations) > 400 {
+			t.Errorf("%d notes", len(clk.observations))
 		}
 	})
 }
@@ -44,20 +44,20 @@ type failoverStore struct {
 
 func (f *failoverStore) Failovers() uint64 { return f.count }
 
-func TestDiaryEndsAtFailover(t *testing.T) {
+func TestRevClockEndsAtFailover(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		c := st.Client()
 		store := &failoverStore{Store: c}
-		d := revClock{Store: store}
+		clk := revClock{Store: store}
 		rev := st.Set("/a", "")
 		read := func(opts ...client.ReadOption) {
-			if _, err := d.Get(t.Context(), "/a", opts...); err != nil {
+			if _, err := clk.Get(t.Context(), "/a", opts...); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Second)
 		}
 		check := func(after string, want time.Duration) {
-			if got := time.Since(d.reachedAt(rev, time.Hour)); got != want {
+			if got := time.Since(clk.reachedAt(rev, time.Hour)); got != want {
 				t.Errorf("after %s, the file is %v old, want %v", after, got, want)
 			}
 		}
@@ -80,18 +80,18 @@ func TestDiaryEndsAtFailover(t *testing.T) {
 }
 
 // An outage doesn't count as silence, even if the session is first read after it.
-func TestDiaryOmitsOutage(t *testing.T) {
+func TestRevClockOmitsOutage(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		ownerClient := st.Client()
 		owner := open(t, ownerClient)
 		c := st.Client()
-		l, _ := span(t, open(t, c))
+		g, _ := span(t, open(t, c))
 		ownerClient.Cut()
 		c.Cut()
 		time.Sleep(3 * owner.TTL())
 		c.Heal()
 		healed := time.Now()
-		if died := <-awaitDeath(t, l.Store(), owner.ID()); died.Sub(healed) < owner.TTL() {
+		if died := <-awaitDeath(t, g.Store(), owner.ID()); died.Sub(healed) < owner.TTL() {
 			t.Errorf("the session expired %v after the outage", died.Sub(healed))
 		}
 	})

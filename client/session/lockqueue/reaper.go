@@ -8,10 +8,12 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
-// A delayedReaper does the work of one session that outlasts a call of Enter.
+// A delayedReaper removes the entries of dead programs on behalf of waiters that have given up.
+// Each session has one.
 type delayedReaper struct {
 	mu sync.Mutex // guards the fields below
-	// pending has the queues with a pending last look, and the oldest entry that has left each.
+	// pending has the queues that are about to be checked. The value is the rev of the oldest entry
+	// that has given up there.
 	pending map[reapKey]int64
 }
 
@@ -26,25 +28,26 @@ func delayedReaperOf(s *session.Session) *delayedReaper {
 	}).(*delayedReaper)
 }
 
-// reapLater takes a last look for a waiter that has given up. Otherwise callers with very short
-// deadlines would leave the dead in place forever. Callers that give up together share one look.
-func (r *delayedReaper) reapLater(q *waiter) {
-	key := reapKey{q.sp.Name, q.sp.Shared}
+// reapLater checks the entries that were ahead of w, which has given up, and removes those of dead
+// programs. Otherwise they would stay forever if all callers have very short deadlines. Callers
+// that give up together share one check.
+func (r *delayedReaper) reapLater(w *waiter) {
+	key := reapKey{w.sp.Name, w.sp.Shared}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if rev, pending := r.pending[key]; pending {
-		r.pending[key] = min(rev, q.entry.Rev)
+		r.pending[key] = min(rev, w.entry.Rev)
 		return
 	}
-	r.pending[key] = q.entry.Rev
-	q.s.Go(func(ctx context.Context) {
+	r.pending[key] = w.entry.Rev
+	w.s.Go(func(ctx context.Context) {
 		if sleep.For(ctx, waiterWatchDelay) != nil {
 			return
 		}
 		r.mu.Lock()
 		rev := r.pending[key]
 		r.mu.Unlock()
-		_ = q.removeDeadBefore(ctx, rev) // the next caller tries again
+		_ = w.removeDeadBefore(ctx, rev) // the next caller tries again
 		r.mu.Lock()
 		delete(r.pending, key)
 		r.mu.Unlock()

@@ -19,17 +19,17 @@ import (
 )
 
 // closeGrace is the time for a closed session to delete its own files. After that,
-// guards treat them like the files of a crashed program.
+// reapers treat them like the files of a crashed program.
 const closeGrace = 100 * time.Millisecond
 
-// updatePause is the least time between two updates of Guard.Run, which each examine all files.
+// updatePause is the least time between two updates of Reaper.Run, which each examine all files.
 const updatePause = 100 * time.Millisecond
 
-// maxStartPause is the longest time between two attempts of Guard.Run to read the files at first.
+// maxStartPause is the longest time between two attempts of Reaper.Run to read the files at first.
 const maxStartPause = 5 * time.Second
 
 // Reaper deletes the files of crashed programs. Every program that uses a directory
-// has a Guard. Only files whose sessions may still exist matter here: the owner of
+// has a Reaper. Only files whose sessions may still exist matter here: the owner of
 // the oldest file watches the sessions of all other files, and the other owners
 // watch the session of the oldest file. This takes only two watches per file, yet a
 // single remaining program detects that all others have crashed.
@@ -44,7 +44,7 @@ type Reaper struct {
 	oldest  string               // the first session in files that is not known to be dead
 	dead    map[fileVersion]bool // the file's session no longer exists
 	watched map[fileVersion]context.CancelFunc
-	// actsUntil has the time until which the Guard acts for each session.
+	// actsUntil has the time until which the Reaper acts for each session.
 	actsUntil map[string]time.Time
 }
 
@@ -60,13 +60,13 @@ type trackedFile struct {
 	owner string
 }
 
-// NewReaper returns a Guard. self returns the current session of this program, or ""
-// if it has none. hold may be nil. Otherwise it is called before a file is deleted,
+// NewReaper returns a Reaper. ownSession returns the current session of this program, or ""
+// if it has none. delayRemoval may be nil. Otherwise it is called before a file is deleted,
 // and can delay the deletion. Its argument files returns the current number of
 // files.
-func NewReaper(st session.Store, self func() string, hold func(ctx context.Context, files func() int) error) *Reaper {
+func NewReaper(st session.Store, ownSession func() string, delayRemoval func(ctx context.Context, files func() int) error) *Reaper {
 	return &Reaper{
-		st: st, ownSession: self, delayRemoval: hold,
+		st: st, ownSession: ownSession, delayRemoval: delayRemoval,
 		dead: make(map[fileVersion]bool), watched: make(map[fileVersion]context.CancelFunc), actsUntil: make(map[string]time.Time),
 	}
 }
@@ -129,7 +129,7 @@ func (r *Reaper) Run(ctx context.Context, dir string, report func([]client.File,
 }
 
 // ActFor makes r act for the session id during d, because its owner runs no
-// Guard. If that session owns the oldest file, r watches all sessions.
+// Reaper. If that session owns the oldest file, r watches all sessions.
 func (r *Reaper) ActFor(id string, d time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
