@@ -47,7 +47,7 @@ const clientMachine = "(clients)"
 // those that it accepts.
 const anywhere = "*"
 
-// network adds faults to wires. It relays each connection of a node, and holds its
+// network adds faults to a baseNetwork. It relays each connection of a node, and holds its
 // bytes back while its route is silent or slow.
 type network struct {
 	baseNetwork

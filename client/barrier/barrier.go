@@ -84,10 +84,10 @@ func (w *waiter) wait(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	g := owned.NewReaper(w.st, w.s.ID, nil)
-	defer g.Close()
+	reaper := owned.NewReaper(w.st, w.s.ID, nil)
+	defer reaper.Close()
 	for files, err := range owned.Follow(ctx, w.st, w.dir+"/*") {
-		g.Update(files)
+		reaper.Update(files)
 		open := false
 		if err == nil {
 			open, err = w.check(ctx, f, files)

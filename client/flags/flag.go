@@ -163,9 +163,9 @@ func (fl *Flag[T]) current() T {
 // fn's context is cancelled when the program is disconnected, and fn must then
 // return.
 func (fl *Flag[T]) Do(ctx context.Context, fn func(ctx context.Context, value T) error) error {
-	// Load the link before the value. If the link is still valid afterwards, the
+	// Load the connection before the value. If the connection is still valid afterwards, the
 	// program was connected when it read the value.
-	l := fl.f.conn.Load()
+	conn := fl.f.conn.Load()
 	fl.f.mu.Lock()
 	value := fl.current()
 	rev := fl.rev
@@ -175,12 +175,12 @@ func (fl *Flag[T]) Do(ctx context.Context, fn func(ctx context.Context, value T)
 	if fl.cutOff == nil {
 		return fn(ctx, value)
 	}
-	if !l.valid() {
+	if !conn.valid() {
 		return fn(ctx, *fl.cutOff)
 	}
 	within, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(l.span, func() { cancel(context.Cause(l.span)) })()
+	defer context.AfterFunc(conn.span, func() { cancel(context.Cause(conn.span)) })()
 	return fn(within, value)
 }
 

@@ -71,7 +71,7 @@ type Flags struct {
 	// reportDue wakes sendReports.
 	reportDue chan struct{}
 
-	mu     sync.Mutex // guards the fields below and all cells
+	mu     sync.Mutex // guards the fields below and all settingStates
 	rev    int64      // all changes up to this rev were seen
 	texts  map[string]storedText
 	known  bool  // texts were read from the store or the local copy
@@ -88,8 +88,8 @@ type storedText struct {
 	rev  int64
 }
 
-// connection is a span of a session. During this span, callers of Await wait until the
-// program has seen their change.
+// A connection is one span of the session: a period in which other clients know that this program
+// is alive. During it, callers of Await wait until the program has seen their change.
 type connection struct {
 	gen  *session.Generation
 	span context.Context
@@ -115,9 +115,9 @@ func Open(ctx context.Context, st session.Store, group string, cfg Config) (*Fla
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	f := &Flags{st: st, group: group, cfg: cfg, reportDue: make(chan struct{}, 1), settings: make(map[any]any)}
 	f.cache = cachefile.New(cfg.Snapshot, "", st)
-	life, stop := context.WithCancel(context.Background())
+	lifetime, stop := context.WithCancel(context.Background())
 	f.stop = stop
-	f.wg.Go(func() { f.run(life) })
+	f.wg.Go(func() { f.run(lifetime) })
 	if err := f.await(ctx); err != nil {
 		f.Close()
 		return nil, fmt.Errorf("open flags: %w", err)
@@ -182,15 +182,15 @@ func (f *Flags) run(ctx context.Context) {
 			f.handleError(ctx, err)
 			continue
 		}
-		life, cancel := context.WithCancel(ctx)
+		whileOwned, cancel := context.WithCancel(ctx)
 		f.wg.Go(func() {
 			select {
 			case <-file.Lost():
 				cancel()
-			case <-life.Done():
+			case <-whileOwned.Done():
 			}
 		})
-		f.follow(life, file)
+		f.follow(whileOwned, file)
 		cancel()
 	}
 }
@@ -257,60 +257,60 @@ func (f *Flags) follow(ctx context.Context, file *owned.File) {
 		if err != nil {
 			return
 		}
-		l := &connection{file.Generation(), span}
-		f.use(v, l)
+		conn := &connection{file.Generation(), span}
+		f.use(v, conn)
 		connected, cancel := context.WithCancel(ctx)
 		stop = cancel
-		wg.Go(func() { f.connect(connected, l) })
+		wg.Go(func() { f.connect(connected, conn) })
 		wg.Go(func() { f.sendReports(connected, file) })
 	}
 }
 
-// use applies and saves the flags in v. Unless l is nil, it becomes the link at the same time, so
-// that Connected is true when Open returns.
-func (f *Flags) use(v client.View, l *connection) {
+// use applies and saves the flags in v. Unless conn is nil, it becomes the connection at the same
+// time, so that Connected is true when Open returns.
+func (f *Flags) use(v client.View, conn *connection) {
 	texts := make(map[string]storedText, len(v.Files))
 	for _, file := range v.Files {
 		texts[file.Path[len(Dir)+1:]] = storedText{string(file.Value), file.Rev}
 	}
 	f.mu.Lock()
 	f.apply(v.Rev, texts)
-	if l != nil {
-		f.setConnection(l)
+	if conn != nil {
+		f.setConnection(conn)
 	}
 	f.mu.Unlock()
 	f.saveSnapshot(v.Rev, texts)
 }
 
-// connect keeps f.link up to date until ctx is done. l is the first link; each new
-// span of the session gets a new link.
-func (f *Flags) connect(ctx context.Context, l *connection) {
-	join := func(l *connection) {
+// connect keeps f.conn up to date until ctx is done. conn is the first connection; each new
+// span of the session gets a new connection.
+func (f *Flags) connect(ctx context.Context, conn *connection) {
+	join := func(conn *connection) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.setConnection(l)
+		f.setConnection(conn)
 	}
 	defer join(nil)
 	for {
 		select {
-		case <-l.span.Done():
+		case <-conn.span.Done():
 			join(nil)
 		case <-ctx.Done():
 			return
 		}
-		span, err := l.gen.Span(ctx)
+		span, err := conn.gen.Span(ctx)
 		if err != nil {
 			return
 		}
-		l = &connection{l.gen, span}
-		join(l)
+		conn = &connection{conn.gen, span}
+		join(conn)
 	}
 }
 
-// setConnection replaces the link, which may change the values of flags with WhenCutOff.
+// setConnection replaces the connection, which may change the values of flags with WhenCutOff.
 // The caller holds f.mu.
-func (f *Flags) setConnection(l *connection) {
-	f.conn.Store(l)
+func (f *Flags) setConnection(conn *connection) {
+	f.conn.Store(conn)
 	f.changed.Notify()
 }
 

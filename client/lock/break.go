@@ -25,13 +25,13 @@ func Break(ctx context.Context, st session.Store, name string, token int64) erro
 	if !lockqueue.ValidName(name) {
 		return fmt.Errorf("lock %s: %w", name, ErrBadName)
 	}
-	lines, err := lockqueue.ReadAll(ctx, st, name)
+	queues, err := lockqueue.ReadAll(ctx, st, name)
 	if err != nil {
 		return fmt.Errorf("lock %s: %w", name, err)
 	}
-	for _, l := range lines {
-		for _, e := range l.Entries {
-			if l.Name == name && e.Rev == token {
+	for _, q := range queues {
+		for _, e := range q.Entries {
+			if q.Name == name && e.Rev == token {
 				if err := breakEntry(ctx, st, e); err != nil {
 					return fmt.Errorf("lock %s: %w", name, err)
 				}

@@ -28,7 +28,7 @@ type keeper struct {
 	// denied passes a refusal of the store to Reserve.
 	denied chan error
 
-	// These are guarded by keepers.mu.
+	// These are guarded by keeperSet.mu.
 	waiters  int       // calls of Reserve in progress
 	lastUsed time.Time // when the last one returned
 }
@@ -78,7 +78,7 @@ func (ks *keeperSet) awaitIdle(ctx context.Context, q *Queue, k *keeper) {
 	}
 }
 
-// usedAfter reports whether a worker has waited after t. The caller holds keepers.mu.
+// usedAfter reports whether a worker has waited after t. The caller holds keeperSet.mu.
 func (k *keeper) usedAfter(t time.Time) bool { return k.waiters > 0 || k.lastUsed.After(t) }
 
 // needsKeeper reports whether the queue may have jobs that this client's keeper can look after.

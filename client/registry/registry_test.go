@@ -305,8 +305,8 @@ func TestOnChange(t *testing.T) {
 	})
 }
 
-// The members of a session share one guard, which lasts until the last has left.
-func TestMembersShareGuard(t *testing.T) {
+// The members of a session share one reaper, which lasts until the last has left.
+func TestMembersShareReaper(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		p, other := sessiontest.Start(t, st), sessiontest.Start(t, st)
 		first := join(t, p, 0)

@@ -108,7 +108,7 @@ func (l *Live) await(ctx context.Context) error {
 	tried := false
 	for {
 		l.mu.Lock()
-		news := l.statusChanged.Next()
+		statusChanged := l.statusChanged.Next()
 		err := l.status.Err
 		l.mu.Unlock()
 		if l.ring.Load() != nil {
@@ -123,7 +123,7 @@ func (l *Live) await(ctx context.Context) error {
 			return err
 		}
 		select {
-		case <-news:
+		case <-statusChanged:
 		case <-patience.C:
 			tried = true
 			l.request(fileUpdate{useSavedCopy: true})

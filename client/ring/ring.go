@@ -34,15 +34,15 @@ type Ring struct {
 	file  *File
 	nodes []Node // sorted by name
 
-	// own is the pool whose nodes own the keys. first contains the owner of each
-	// part and is nil for md5. rows contains Copies owners per part. Missing owners
-	// are noNode.
-	first     []uint16
-	rows      []uint16
+	// first has the owner of each part, or noNode. It is nil for md5.
+	first []uint16
+	// rows has Copies owners per part. Missing owners are noNode.
+	rows []uint16
+	// ownerPool has the nodes that own the keys.
 	ownerPool *nodePool
-	// otherPool is the other pool during a migration, and otherwise nil. otherFirst
-	// contains its owner of each part.
-	otherPool  *nodePool
+	// otherPool has the nodes on the other side of a migration, and is otherwise nil.
+	otherPool *nodePool
+	// otherFirst has otherPool's owner of each part.
 	otherFirst []uint16
 }
 

@@ -16,13 +16,13 @@ type previousTable struct {
 	fresh []int
 }
 
-// previousTableOf returns old as a base for a pool of r, or nil if it doesn't help.
+// previousTableOf returns the table of old, prepared for a pool of r, or nil if it doesn't help.
 func (r *Ring) previousTableOf(old *Ring, p *nodePool) *previousTable {
 	if old == nil || old.first == nil || p.zones != nil || p.owners != nil || old.ownerPool.zones != nil || old.ownerPool.owners != nil ||
 		old.file.Parts != r.file.Parts {
 		return nil
 	}
-	b := &previousTable{rows: old.rows, copies: old.file.Copies, index: make([]int, len(old.nodes))}
+	prev := &previousTable{rows: old.rows, copies: old.file.Copies, index: make([]int, len(old.nodes))}
 	kept := make(map[string]Weight)
 	for _, i := range old.ownerPool.members {
 		kept[old.nodes[i].Name] = old.nodes[i].Weight
@@ -33,7 +33,7 @@ func (r *Ring) previousTableOf(old *Ring, p *nodePool) *previousTable {
 		if kept[n.Name] == n.Weight {
 			index[n.Name] = i
 		} else {
-			b.fresh = append(b.fresh, i)
+			prev.fresh = append(prev.fresh, i)
 		}
 	}
 	for k := range old.nodes {
@@ -41,40 +41,40 @@ func (r *Ring) previousTableOf(old *Ring, p *nodePool) *previousTable {
 		if !ok {
 			i = none
 		}
-		b.index[k] = i
+		prev.index[k] = i
 	}
-	if changes := len(b.fresh) + len(kept) - len(index); changes > len(p.members)/2 {
+	if changes := len(prev.fresh) + len(kept) - len(index); changes > len(p.members)/2 {
 		return nil
 	}
-	return b
+	return prev
 }
 
 // candidates appends the nodes that a row can contain. It appends nothing if all
 // members have to be considered.
-func (b *previousTable) candidates(dst []int, part, copies int) []int {
-	if b == nil || copies > b.copies {
+func (prev *previousTable) candidates(dst []int, part, copies int) []int {
+	if prev == nil || copies > prev.copies {
 		return dst
 	}
-	for _, k := range b.rows[part*b.copies : (part+1)*b.copies] {
+	for _, k := range prev.rows[part*prev.copies : (part+1)*prev.copies] {
 		if k == noNode {
 			break // the row contains all old members
 		}
-		i := b.index[k]
+		i := prev.index[k]
 		if i == none {
 			return dst[:0]
 		}
 		dst = append(dst, i)
 	}
-	return append(dst, b.fresh...)
+	return append(dst, prev.fresh...)
 }
 
 // flatten stores the rankings of a pool in tables. first contains the owner of each
 // part. rows contains the given number of owners per part, or noNode if there are
 // not enough nodes. With one copy both are the same table.
-func flatten(p *nodePool, parts, copies int, b *previousTable) (first, rows []uint16) {
+func flatten(p *nodePool, parts, copies int, prev *previousTable) (first, rows []uint16) {
 	rows = make([]uint16, parts*copies)
 	if copies == 1 && p.equalWeights && p.owners == nil {
-		p.argmax(rows, b)
+		p.argmax(rows, prev)
 		return rows, rows
 	}
 	w := &ownerWalk{p: p, r: new(ranks)}
@@ -84,7 +84,7 @@ func flatten(p *nodePool, parts, copies int, b *previousTable) (first, rows []ui
 		w.ranked = false
 		w.taken = nodeSet{}
 		w.without = nodeSet{}
-		w.members = b.candidates(buf, part, copies)
+		w.members = prev.candidates(buf, part, copies)
 		if len(w.members) == 0 {
 			w.members = p.members
 		}
@@ -108,20 +108,20 @@ func flatten(p *nodePool, parts, copies int, b *previousTable) (first, rows []ui
 
 // argmax is an optimized flatten for the most common case: one copy and equal
 // weights.
-func (p *nodePool) argmax(rows []uint16, b *previousTable) {
+func (p *nodePool) argmax(rows []uint16, prev *previousTable) {
 	hashes := p.hashesOf(p.members)
 	var fresh []uint64
-	if b != nil {
-		fresh = p.hashesOf(b.fresh)
+	if prev != nil {
+		fresh = p.hashesOf(prev.fresh)
 	}
 	for part := range rows {
-		if i := b.owner(part); i != none {
+		if i := prev.owner(part); i != none {
 			if len(fresh) > 0 {
 				h := partHash(part)
 				most := draw(p.hashes[i], h)
 				for k, node := range fresh {
-					if u := draw(node, h); u > most || u == most && b.fresh[k] < i {
-						most, i = u, b.fresh[k]
+					if u := draw(node, h); u > most || u == most && prev.fresh[k] < i {
+						most, i = u, prev.fresh[k]
 					}
 				}
 			}
@@ -155,12 +155,12 @@ func (p *nodePool) hashesOf(nodes []int) []uint64 {
 
 // owner returns the owner of a part in the old table, or none if it is not a member
 // any more.
-func (b *previousTable) owner(part int) int {
-	if b == nil {
+func (prev *previousTable) owner(part int) int {
+	if prev == nil {
 		return none
 	}
-	if k := b.rows[part*b.copies]; k != noNode {
-		return b.index[k]
+	if k := prev.rows[part*prev.copies]; k != noNode {
+		return prev.index[k]
 	}
 	return none
 }

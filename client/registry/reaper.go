@@ -14,6 +14,7 @@ type reaperSet struct {
 	byService map[string]*reaper
 }
 
+// reaper is a running owned.Reaper, which the members of one service share.
 type reaper struct {
 	members int
 	stop    context.CancelFunc
@@ -25,22 +26,22 @@ func startReaper(s *session.Session, name string) (release func()) {
 	all := s.Value("registry guards", func() any { return &reaperSet{byService: map[string]*reaper{}} }).(*reaperSet)
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	g := all.byService[name]
-	if g == nil {
+	r := all.byService[name]
+	if r == nil {
 		ctx, stop := context.WithCancel(context.Background())
-		g = &reaper{stop: stop}
-		g.running.Go(func() { owned.NewReaper(s.Store(), s.ID, new(owned.RemovalLimiter).Wait).Run(ctx, dirOf(name), nil) })
-		all.byService[name] = g
+		r = &reaper{stop: stop}
+		r.running.Go(func() { owned.NewReaper(s.Store(), s.ID, new(owned.RemovalLimiter).Wait).Run(ctx, dirOf(name), nil) })
+		all.byService[name] = r
 	}
-	g.members++
+	r.members++
 	return func() {
 		all.mu.Lock()
 		defer all.mu.Unlock()
-		g.members--
-		if g.members == 0 {
+		r.members--
+		if r.members == 0 {
 			delete(all.byService, name)
-			g.stop()
-			g.running.Wait()
+			r.stop()
+			r.running.Wait()
 		}
 	}
 }
