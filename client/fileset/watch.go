@@ -52,9 +52,9 @@ func (f Files) watch(ctx context.Context, db *client.Client, eager bool, opts []
 		}
 		return w, nil
 	}
-	life, stop := context.WithCancel(context.WithoutCancel(ctx))
+	lifetime, stop := context.WithCancel(context.WithoutCancel(ctx))
 	p := &watchPair{files: f, db: db, cfg: client.WatchConfigOf(opts...), eager: eager, stop: stop}
-	err := f.forEachGlob(ctx, db, func(glob string) error { return p.start(ctx, life, glob, opts) })
+	err := f.forEachGlob(ctx, db, func(glob string) error { return p.start(ctx, lifetime, glob, opts) })
 	if err == nil && len(p.sides) == 2 {
 		return p, nil
 	}
@@ -69,8 +69,8 @@ func (f Files) watch(ctx context.Context, db *client.Client, eager bool, opts []
 // matches both: /app** also matches /apple, needs the right to read it, and reaches back only as
 // far as the whole parent directory.
 //
-// An event waits until the other side is known to have none before it. That is known at once if
-// the event overwrites a file. Otherwise it costs a look at the other side's log. An eager pair
+// An event waits until the other side is known to have none before it. That is known at once if the
+// event overwrites a file. Otherwise it costs a look at the other side's log. An eager watchPair
 // looks only once: it assumes that an idle side stays idle until that side reports an event.
 //
 // The events of a snapshot or resync don't wait. No progress is reported until both sides have
@@ -84,7 +84,7 @@ type watchPair struct {
 	eager bool
 	sides []*watchSide // the file, and the files below it
 
-	unfinishedSide *watchSide // the side that has delivered only a part of a step, or nil
+	unfinishedSide *watchSide // the side whose last event had More set, or nil
 	minProgressRev int64      // the rev of the latest snapshot or resync
 	resyncing      bool       // a resync was reported, and no progress since
 
@@ -122,8 +122,8 @@ type sideReport struct {
 
 type resync struct{ from, to int64 }
 
-// start adds a side. Its goroutine runs until life is done.
-func (p *watchPair) start(ctx, life context.Context, glob string, opts []client.WatchOption) error {
+// start adds a side. Its goroutine runs until lifetime is done.
+func (p *watchPair) start(ctx, lifetime context.Context, glob string, opts []client.WatchOption) error {
 	reports := make(chan sideReport)
 	s := &watchSide{glob: glob, reports: reports, deliveredRev: p.cfg.From - 1, catchingUp: p.cfg.Snapshot}
 	var pending *resync
@@ -132,7 +132,7 @@ func (p *watchPair) start(ctx, life context.Context, glob string, opts []client.
 		pending = nil
 		select {
 		case reports <- r:
-		case <-life.Done():
+		case <-lifetime.Done():
 		}
 	}
 	opts = append(slices.Clip(opts), client.Progress(func(rev int64) { send(sideReport{mark: rev}) }))
@@ -147,8 +147,8 @@ func (p *watchPair) start(ctx, life context.Context, glob string, opts []client.
 	p.sides = append(p.sides, s)
 	p.readers.Go(func() {
 		defer w.Close()
-		for life.Err() == nil {
-			ev, err := w.Next(life)
+		for lifetime.Err() == nil {
+			ev, err := w.Next(lifetime)
 			send(sideReport{event: &ev, err: err})
 		}
 	})

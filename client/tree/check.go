@@ -51,11 +51,11 @@ func (e *RejectionError) Error() string {
 	return e.Path + ": " + e.Err.Error() + "; nothing was changed"
 }
 
-// Is reports whether target matches the cause. A Problem has no method Unwrap, because
+// Is reports whether target matches the cause. A RejectionError has no method Unwrap, because
 // its text is complete.
 func (e *RejectionError) Is(target error) bool { return errors.Is(e.Err, target) }
 
-// AsRejection converts an error about one file of a transaction to a Problem. It returns
+// AsRejection converts an error about one file of a transaction to a RejectionError. It returns
 // other errors, and failed conditions, unchanged.
 func AsRejection(err error) error {
 	if part, ok := errors.AsType[*client.TxnError](err); ok && !errors.Is(err, client.ErrRevMismatch) {
@@ -68,20 +68,20 @@ func AsRejection(err error) error {
 type batchChecker struct {
 	db *client.Client
 	// sizes has the sizes of the existing files that unchecked transactions change.
-	sizes map[string]int64
-	// deleted has the files that the checked transactions delete, and shrunk the
-	// directories above them.
-	deleted, shrunk map[string]bool
-	parents         map[string]bool // paths that are known not to be files
-	longest         int             // of the values that a node has accepted
-	limits          map[string]*dirUsage
-	dirs            *dirCounter // nil if directories don't count toward the limits
+	sizes   map[string]int64
+	deleted map[string]bool      // the files that the checked transactions delete
+	shrunk  map[string]bool      // the directories above those files
+	parents map[string]bool      // paths that are known not to be files
+	longest int                  // the length of the longest value that a node has accepted
+	limits  map[string]*dirUsage // by directory
+	dirs    *dirCounter          // nil if directories don't count toward the limits
 }
 
 // dirUsage follows the size of a directory with a limit through the transactions.
 type dirUsage struct {
 	client.DirLimit
-	now, peak int64 // peak is the largest size after a transaction that grew it
+	now  int64 // the size after the checked transactions, in bytes
+	peak int64 // the largest size after a transaction that grew it
 }
 
 func newBatchChecker(db *client.Client) *batchChecker {
@@ -113,7 +113,7 @@ func (c *batchChecker) check(ctx context.Context, t client.Txn) error {
 	return c.count(ctx, t)
 }
 
-// tryOps calls Try. It sends a value only if all earlier values were shorter. It sends no
+// tryOps calls CheckTxn. It sends a value only if all earlier values were shorter. It sends no
 // conditions, because they name the same files.
 func (c *batchChecker) tryOps(ctx context.Context, t client.Txn) error {
 	t.If = nil
@@ -203,8 +203,8 @@ func (c *batchChecker) count(ctx context.Context, t client.Txn) error {
 	grown := map[*dirUsage]growth{}
 	add := func(path string, files, dirs int64) {
 		for dir := range parents(path) {
-			if r := c.limits[dir]; r != nil {
-				grown[r] = growth{grown[r].files + files, grown[r].dirs + dirs}
+			if usage := c.limits[dir]; usage != nil {
+				grown[usage] = growth{grown[usage].files + files, grown[usage].dirs + dirs}
 			}
 		}
 	}
@@ -224,10 +224,10 @@ func (c *batchChecker) count(ctx context.Context, t client.Txn) error {
 			c.dirs.count(op.Path, 1, growDir)
 		}
 	}
-	for r, g := range grown {
-		r.now += g.files + g.dirs
+	for usage, g := range grown {
+		usage.now += g.files + g.dirs
 		if g.files > 0 && g.files+g.dirs > 0 { // a move may use the reserve for its directories
-			r.peak = max(r.peak, r.now)
+			usage.peak = max(usage.peak, usage.now)
 		}
 	}
 	return nil
@@ -236,9 +236,9 @@ func (c *batchChecker) count(ctx context.Context, t client.Txn) error {
 // checkDirLimits returns an error if the transactions would exceed the limit of a directory.
 func (c *batchChecker) checkDirLimits() error {
 	var full *dirUsage
-	for _, r := range c.limits {
-		if r.peak > r.Limit && (full == nil || r.Dir < full.Dir) {
-			full = r
+	for _, usage := range c.limits {
+		if usage.peak > usage.Limit && (full == nil || usage.Dir < full.Dir) {
+			full = usage
 		}
 	}
 	if full == nil {

@@ -34,7 +34,7 @@ func CheckLease(f *client.File) error {
 	return fmt.Errorf("%s is an etcd key with a lease, and would then never expire: wait until it is gone, or write it with 'doozer set'", f.Path)
 }
 
-// copyChanges returns the changes of Copy. They count the files that they omit in leased.
+// copyChanges returns the changes of Copy. It counts the omitted etcd keys in leased.
 func copyChanges(db *client.Client, from, to Side, leased *int) changeSource {
 	return func(ctx context.Context, b *batch) error {
 		*leased = 0
@@ -48,13 +48,13 @@ func copyChanges(db *client.Client, from, to Side, leased *int) changeSource {
 			if err != nil {
 				return err
 			}
-			hasLease := cmp.Or(CheckLease(d.A), CheckLease(d.B))
+			leaseErr := cmp.Or(CheckLease(d.A), CheckLease(d.B))
 			switch {
 			case d.A == nil:
 				b.dirCond = DirCondition{} // the target has other files, which may change
-			case hasLease != nil && d.Name == "":
-				return hasLease
-			case hasLease != nil:
+			case leaseErr != nil && d.Name == "":
+				return leaseErr
+			case leaseErr != nil:
 				b.dirCond = DirCondition{}
 				*leased++
 			default:
@@ -112,18 +112,20 @@ const deletionCost = 600
 type RemovedFiles struct {
 	// HistoryBytes is about the bytes that the history needs to keep them.
 	HistoryBytes int64
-	// HasUnrestorable reports that some can't be restored, and Ordinary that some can.
-	HasUnrestorable, HasRestorable bool
+	// HasUnrestorable reports that some can't be restored: see IsUnrestorable.
+	HasUnrestorable bool
+	// HasRestorable reports that an undo can restore some.
+	HasRestorable bool
 }
 
-// IsUnrestorable reports whether dir names sessions or locks. Those can't be restored, because a restored
-// entry has another token.
+// IsUnrestorable reports whether dir names sessions or locks. Those can't be restored, because a
+// restored entry has another token.
 func IsUnrestorable(dir string) bool {
 	return livestate.Requested(dir+"/**", livestate.Sessions) || livestate.Requested(dir+"/**", livestate.Locks)
 }
 
-// Remove deletes all files that exist below dir at one rev. It stops at a file that
-// was written since that rev. A new file stops it too if it has a Guard, and otherwise remains.
+// Remove deletes all files that exist below dir at one rev. It stops at a file that was written
+// since that rev. A new file stops it too if it uses a DirCondition, and otherwise remains.
 func Remove(ctx context.Context, db *client.Client, dir, message string) (Outcome, error) {
 	rev, err := db.Rev(ctx)
 	if err != nil {
@@ -135,11 +137,11 @@ func Remove(ctx context.Context, db *client.Client, dir, message string) (Outcom
 	return done, err
 }
 
-// removeChanges returns the changes of Remove. They describe their files in found.
+// removeChanges returns the changes of Remove. It describes the removed files in found.
 func removeChanges(db *client.Client, dir Side, message string, found *RemovedFiles) changeSource {
 	var opts []client.ReadOption
-	final := IsUnrestorable(dir.Path)
-	if !final { // only its value shows whether a file is a session or a lock
+	mayBeUnrestorable := IsUnrestorable(dir.Path)
+	if !mayBeUnrestorable { // only its value shows whether a file is a session or a lock
 		opts = append(opts, client.NoValues())
 	}
 	return func(ctx context.Context, b *batch) error {
@@ -147,7 +149,7 @@ func removeChanges(db *client.Client, dir Side, message string, found *RemovedFi
 		*found = RemovedFiles{}
 		for f, err := range walkChanging(ctx, db, dir.Below(), dir.Rev, opts...) {
 			if err == nil {
-				if final && livestate.KindOf(f.Path, f.Value) != livestate.None {
+				if mayBeUnrestorable && livestate.KindOf(f.Path, f.Value) != livestate.None {
 					found.HasUnrestorable = true
 				} else {
 					found.HasRestorable = true

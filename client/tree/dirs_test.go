@@ -9,7 +9,7 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// TestPredictedSize moves files to other directories in batches. The checker must predict
+// TestPredictedSize moves files to other directories in batches. The batchChecker must predict
 // the size that the store then reports.
 func TestPredictedSize(t *testing.T) {
 	onNode(t, func(t *testing.T, db *client.Client) {

@@ -76,15 +76,17 @@ type Loader struct {
 	policy  OverwritePolicy
 	message string
 
-	// Done counts the written files. Same counts those that another client has given the
-	// value, and Kept those that keep another one.
-	Done       Outcome
-	Same, Kept int
+	// Done describes the files that were written.
+	Done Outcome
+	// Same counts the files to which another client has given the wanted value meanwhile.
+	Same int
+	// Kept counts the files that keep another value, because of KeepExisting.
+	Kept int
 }
 
 // NewLoader returns a Loader for db.
-func NewLoader(db *client.Client, existing OverwritePolicy, message string) *Loader {
-	return &Loader{db: db, policy: existing, message: message}
+func NewLoader(db *client.Client, policy OverwritePolicy, message string) *Loader {
+	return &Loader{db: db, policy: policy, message: message}
 }
 
 // Write writes the files of p, in one transaction if possible. Otherwise it checks them all first,
@@ -93,8 +95,8 @@ func (l *Loader) Write(ctx context.Context, p Plan, progress func()) (err error)
 	l.Done, err = p.AtOnce(ctx, l.db, l.message, DirCondition{})
 	if errors.Is(err, client.ErrRevMismatch) { // the store has accepted the size
 		var files []client.File
-		for d := range p.sorted {
-			files = append(files, *d.A)
+		for step := range p.sorted {
+			files = append(files, *step.Wanted)
 		}
 		return l.retry(ctx, files, l.message)
 	}

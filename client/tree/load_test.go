@@ -10,13 +10,13 @@ import (
 )
 
 // load sets the files /d/000 to /d/count to loaded, with a plan that expects none of them.
-func load(t *testing.T, db *client.Client, existing OverwritePolicy, count int) (*Loader, error) {
+func load(t *testing.T, db *client.Client, policy OverwritePolicy, count int) (*Loader, error) {
 	t.Helper()
-	l := NewLoader(db, existing, "why")
+	l := NewLoader(db, policy, "why")
 	var p Plan
 	for i := range count {
 		f := client.File{Path: fmt.Sprintf("/d/%03d", i), Value: []byte(loaded)}
-		p = append(p, Difference{Name: f.Path, A: &f})
+		p = append(p, Step{Path: f.Path, Wanted: &f})
 	}
 	return l, l.Write(t.Context(), p, func() {})
 }
@@ -28,7 +28,7 @@ var loaded = strings.Repeat("x", 31<<10+500)
 // one failed.
 func TestLoad(t *testing.T) {
 	tests := []struct {
-		existing            OverwritePolicy
+		policy              OverwritePolicy
 		written, same, kept int
 		value               string // final value of the file that had another value
 	}{
@@ -40,29 +40,29 @@ func TestLoad(t *testing.T) {
 		onNode(t, func(t *testing.T, db *client.Client) {
 			write(t, db, "/d/150", loaded)
 			write(t, db, "/d/200", "other")
-			l, err := load(t, db, tt.existing, 300)
+			l, err := load(t, db, tt.policy, 300)
 			other, refused := errors.AsType[*OtherValueError](err)
-			if refused != (tt.existing == RefuseExisting) || refused && other.Path != "/d/200" || !refused && err != nil {
-				t.Errorf("%d: %v", tt.existing, err)
+			if refused != (tt.policy == RefuseExisting) || refused && other.Path != "/d/200" || !refused && err != nil {
+				t.Errorf("%d: %v", tt.policy, err)
 			}
 			if l.Done.Files != tt.written || l.Same != tt.same || l.Kept != tt.kept {
-				t.Errorf("%d: %+v, %d same, %d kept", tt.existing, l.Done, l.Same, l.Kept)
+				t.Errorf("%d: %+v, %d same, %d kept", tt.policy, l.Done, l.Same, l.Kept)
 			}
 			if f, err := db.Get(t.Context(), "/d/200"); err != nil || string(f.Value) != tt.value {
-				t.Errorf("%d: %q, %v", tt.existing, f.Value, err)
+				t.Errorf("%d: %q, %v", tt.policy, f.Value, err)
 			}
 			if refused {
 				write(t, db, "/d/200", loaded)
 			}
-			l, err = load(t, db, tt.existing, 300)
+			l, err = load(t, db, tt.policy, 300)
 			if want := 300 - 2 - 191; refused && (err != nil || l.Done.Files != want) || !refused && (err != nil || l.Done.Files != 0) {
-				t.Errorf("%d: second run: %+v, %v", tt.existing, l.Done, err)
+				t.Errorf("%d: second run: %+v, %v", tt.policy, l.Done, err)
 			}
 		})
 	}
 }
 
-// A reversal reports how many transactions it needs. It does not change a file that
+// A revert reports how many transactions it needs. It does not change a file that
 // was written after the plan was made.
 func TestRevert(t *testing.T) {
 	onNode(t, func(t *testing.T, db *client.Client) {

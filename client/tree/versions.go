@@ -14,7 +14,7 @@ import (
 // listedPerRead is about the number of files that a list yields for the cost of one Get.
 const listedPerRead = 8
 
-// Versions returns the files at st that have the given paths. A path that was missing or a
+// Versions returns the files at st.Rev that have the given paths. A path that was missing or a
 // directory has no entry. The caller needs neither the rights to other files nor their history.
 func (st StateAt) Versions(ctx context.Context, paths []string) (map[string]*client.File, error) {
 	byDir := map[string][]string{}

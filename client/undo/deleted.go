@@ -1,6 +1,7 @@
 package undo
 
-// This file finds the files of a directory that the undo of its last deletion doesn't bring back.
+// The undo of a directory's last deletion doesn't bring back the files that were deleted before.
+// This file finds them.
 
 import (
 	"context"

@@ -22,19 +22,21 @@ const (
 	OmittedLiveState          // Files, Live
 	KeptNeeded                // Paths, Live
 	KeptSequence              // Paths
-	PartOfChange              // Revs, Whole
+	PartOfChange              // Revs, AllRevs
 	PartsMissing              // Revs
 	Unfinished                // Revs
 	DeletedEarlier            // Paths
 )
 
-// Note is something that a plan leaves out.
+// Note tells the user what a plan leaves out, or where it has not looked. Its Kind decides which
+// other fields are set.
 type Note struct {
-	Kind          NoteKind
-	Paths         []string
-	Files         int
-	Live          []livestate.Kind
-	Revs, AllRevs tree.Revs
+	Kind    NoteKind
+	Paths   []string
+	Files   int              // the number of omitted files
+	Live    []livestate.Kind // the kinds of live state that the note is about
+	Revs    tree.Revs        // the revs that the note is about
+	AllRevs tree.Revs        // the revs of the whole change to which Revs belong
 }
 
 // Omits reports whether n names something that the plan is known to leave out. The other notes say
@@ -89,18 +91,24 @@ type Cause int
 // The causes, with the fields that they set besides Revs.
 const (
 	ChangesNotInHistory Cause = iota + 1
-	RevNotInHistory           // it may have been a heartbeat
+	RevNotInHistory           // dropped, or the rewrite of a volatile file such as a heartbeat
 	VersionNotInHistory       // Path
 	NoneWritable
 	MayHideFiles // Author, Globs
-	OnlyAPart    // Whole, unless parts are lost
+	OnlyAPart    // AllRevs, unless parts are missing
 )
 
 // Refusal is the error of an undo that might take back only a part of a change.
 type Refusal struct {
-	Cause         Cause
-	Revs, AllRevs tree.Revs
-	Path, Author  string
+	Cause Cause
+	// Revs are the revs that can't be undone.
+	Revs tree.Revs
+	// AllRevs are the revs of the whole change to which Revs belong.
+	AllRevs tree.Revs
+	// Path is the file whose earlier version is missing.
+	Path string
+	// Author has made the change, and is not the caller.
+	Author string
 	// Globs match the files that the caller can see.
 	Globs []string
 }

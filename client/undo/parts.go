@@ -1,6 +1,7 @@
 package undo
 
-// This file finds the revs of a change that took several. tree.Reason describes their marks.
+// This file finds the revs of a change that took several transactions, such as a large apply. Each
+// has a mark in its message, which tree.Reason describes.
 
 import (
 	"context"
@@ -22,7 +23,7 @@ type seriesID struct {
 // series has the known revs of such a change.
 type series struct {
 	revs  map[int]int64 // by the number of the part
-	parts int           // 0 until the last one is known
+	parts int           // their total number, or 0 until the last one is known
 }
 
 func (s *series) complete() bool { return len(s.revs) == s.parts }
@@ -34,8 +35,8 @@ func (s *series) hasGap() bool { return slices.Max(slices.Collect(maps.Keys(s.re
 // seriesSet has the series to which some revs belong.
 type seriesSet map[seriesID]*series
 
-// add records the mark of ev, if it has one. It begins another series only if isNew is set.
-func (all seriesSet) add(ev *client.Event, isNew bool) {
+// add records the mark of ev, if it has one. It begins another series only if mayBegin is set.
+func (all seriesSet) add(ev *client.Event, mayBegin bool) {
 	r := tree.ParseReason(ev.Message)
 	if r.Part == 0 && r.Continues == "" {
 		return
@@ -45,7 +46,7 @@ func (all seriesSet) add(ev *client.Event, isNew bool) {
 		r.First = ev.Rev
 	}
 	id := seriesID{r.First, WithoutPort(ev.Author)}
-	if all[id] == nil && isNew {
+	if all[id] == nil && mayBegin {
 		all[id] = &series{revs: map[int]int64{}}
 	}
 	if s := all[id]; s != nil {
@@ -90,8 +91,8 @@ func (pl *Planner) findParts(ctx context.Context, now tree.StateAt, all seriesSe
 	return nil
 }
 
-// compare returns the revs of the series that are not in named, and a note for each series that
-// isn't wholly in it.
+// compare compares the series with the revs that the user has named. It returns their other revs,
+// and a note for each series that is not named completely, or lacks parts.
 func (all seriesSet) compare(named tree.Revs) (others tree.Revs, notes []Note) {
 	for _, s := range all {
 		whole := tree.Revs(slices.Sorted(maps.Values(s.revs)))

@@ -24,15 +24,17 @@ type response struct {
 	Notes   []string `json:"notes,omitempty"`
 	// Partial reports that the steps may cover only some of the requested files.
 	Partial bool `json:"partial,omitempty"`
-	// Harmless reports that the lost changes need no warning. See undo.OverwrittenChanges.Harmless.
+	// Harmless reports that the overwritten changes need no warning. See
+	// undo.OverwrittenChanges.Harmless.
 	Harmless bool     `json:"harmless,omitempty"`
 	Refusal  *refusal `json:"refusal,omitempty"`
-	// DirCondition is a directory in which nothing may have changed since a rev. It replaces the
+	// DirCondition names a directory in which nothing may have changed since a rev. It replaces the
 	// conditions on the files below it.
 	DirCondition *dirCondition `json:"guard,omitempty"`
 	steps        []step
 }
 
+// dirCondition is tree.DirCondition.
 type dirCondition struct {
 	Path string `json:"path"`
 	Rev  int64  `json:"rev"`
@@ -76,7 +78,7 @@ const (
 	offerCommand offer = "command" // use the command line
 )
 
-// offerError is the refusal of a plan that the caller can have in part.
+// offerError refuses a plan, and offers the caller a part of it.
 type offerError refusal
 
 func (e *offerError) Error() string { return e.Text }
@@ -92,9 +94,9 @@ func (r *response) refuse(err error) {
 	r.Notes = nil
 	r.Refusal = &refusal{Text: err.Error()}
 	refused, _ := errors.AsType[*undo.Refusal](err)
-	switch part, isPart := errors.AsType[*offerError](err); {
-	case isPart:
-		r.Refusal.Offer = part.Offer
+	switch offered, hasOffer := errors.AsType[*offerError](err); {
+	case hasOffer:
+		r.Refusal.Offer = offered.Offer
 	case refused != nil && (refused.Cause == undo.MayHideFiles || refused.Cause == undo.OnlyAPart):
 		r.Refusal.Offer = offerMine
 	case refused != nil && (refused.Cause == undo.ChangesNotInHistory || refused.Cause == undo.VersionNotInHistory):
@@ -107,19 +109,19 @@ func (r *response) refuse(err error) {
 }
 
 // setSteps describes txn, which carries out plan.
-func (r *response) setSteps(plan tree.Plan, txn client.Txn, lost undo.OverwrittenChanges) {
+func (r *response) setSteps(plan tree.Plan, txn client.Txn, overwritten undo.OverwrittenChanges) {
 	index := make(map[string]int, len(txn.Do))
 	r.steps = make([]step, len(txn.Do))
 	for i, op := range txn.Do {
 		index[op.Path] = i
 		r.steps[i] = step{Path: op.Path, Del: op.Del, Value: op.Value}
-		for _, c := range lost[op.Path] {
+		for _, c := range overwritten[op.Path] {
 			r.steps[i].Overwritten = append(r.steps[i].Overwritten, overwrittenChange{c.Rev, c.Time, c.Author, c.Message, c.Del, c.Earlier})
 		}
 	}
-	for _, d := range plan {
-		if d.B != nil {
-			r.steps[index[d.Name]].Rev = d.B.Rev
+	for _, planned := range plan {
+		if planned.Current != nil {
+			r.steps[index[planned.Path]].Rev = planned.Current.Rev
 		}
 	}
 	for _, c := range txn.If {

@@ -40,7 +40,7 @@ func TestRefusalOffers(t *testing.T) {
 func TestResponseHasTransaction(t *testing.T) {
 	restored, deleted := &client.File{Value: []byte("x")}, &client.File{}
 	deleted.Rev = 7
-	plan := tree.Plan{{Name: "/a", A: restored}, {Name: "/b", B: deleted}}
+	plan := tree.Plan{{Path: "/a", Wanted: restored}, {Path: "/b", Current: deleted}}
 	txn := client.Txn{
 		If: []client.Cond{client.Unchanged("/b", 7)},
 		Do: []client.Op{client.DelOp("/b"), client.SetOp("/a", restored.Value)},

@@ -1,13 +1,15 @@
 // Package webplan (internal to doozer) plans undos and reverts for the web UI.
 //
-// It runs package undo, like the command line, as a client that reaches its own node in memory
-// with the caller's credentials. So every read passes the gate, and is limited and audited as
-// usual. The node writes nothing and keeps no state: the page shows the steps, and sends them as
-// one transaction. A plan also reports whether it leaves something out, and whether its losses need a
-// warning.
+// It runs package undo, like the command line, as a client that reaches its own node in memory with
+// the caller's credentials. So every read passes admission, and is limited and audited as usual.
+// The node writes nothing and keeps no state: the page shows the steps, and sends them as one
+// transaction. A plan also reports whether it leaves something out, and whether the changes that it
+// overwrites need a warning.
 //
 // A plan counts as a request of the caller, until its response is sent. If it needs more memory
 // than one request may have, or more than one transaction, the page shows the command instead.
+//
+// The tests here cover the response. Those of server/webui make plans on a node.
 package webplan
 
 import (
@@ -33,7 +35,8 @@ import (
 // timeout limits the wait for a turn and the reads of a plan. The page waits a little longer.
 const timeout = 10 * time.Second
 
-// maxOverwritten is more than people read. The changes of a program could fill many megabytes.
+// maxOverwritten limits the overwritten changes that a plan lists. It is more than people read. The
+// changes of a program could fill many megabytes.
 const maxOverwritten = 10_000
 
 // Planner serves the plans of a node.
@@ -137,40 +140,41 @@ func (j *planJob) revert(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	lost, err := r.Overwritten(ctx)
+	overwritten, err := r.Overwritten(ctx)
 	if err != nil {
 		return err
 	}
 	for _, path := range j.Skip {
-		delete(lost, path)
+		delete(overwritten, path)
 	}
 	self, err := db.Self(ctx)
 	if err != nil {
 		return err
 	}
-	j.out.Harmless = lost.Harmless(j.Path, self.Identity)
+	j.out.Harmless = overwritten.Harmless(j.Path, self.Identity)
 	j.out.omit(was.Skipped.Lines()...)
-	sight, err := j.noteHidden(ctx)
+	visibility, err := j.noteHidden(ctx)
 	if err != nil {
 		return err
 	}
-	if sight.HasExceptions || was.Skipped.Any() || len(j.Skip) > 0 { // the node would deny the guard, or a busy file would break it
+	if visibility.HasExceptions || was.Skipped.Any() || len(j.Skip) > 0 {
+		// The node would deny the condition, or a busy file would make it fail.
 		r.DirCondition = tree.DirCondition{}
 	}
-	return j.finish(ctx, r.Result, lost, r.DirCondition)
+	return j.finish(ctx, r.Result, overwritten, r.DirCondition)
 }
 
 // noteHidden adds a note if the caller's rule may hide files of j.Path.
 func (j *planJob) noteHidden(ctx context.Context) (*tree.Visibility, error) {
-	sight, err := tree.VisibilityOf(ctx, j.now.DB)
-	if err == nil && sight.MayHide(j.Path) {
+	visibility, err := tree.VisibilityOf(ctx, j.now.DB)
+	if err == nil && visibility.MayHide(j.Path) {
 		j.out.omit(undo.Note{Kind: undo.SkippedExcepted}.String())
 	}
-	return sight, err
+	return visibility, err
 }
 
 // finish converts a result to the response.
-func (j *planJob) finish(ctx context.Context, r undo.Result, lost undo.OverwrittenChanges, g tree.DirCondition) error {
+func (j *planJob) finish(ctx context.Context, r undo.Result, overwritten undo.OverwrittenChanges, dirCond tree.DirCondition) error {
 	for _, n := range r.Notes {
 		j.out.Notes = append(j.out.Notes, n.String())
 		j.out.Partial = j.out.Partial || n.Omits()
@@ -178,14 +182,14 @@ func (j *planJob) finish(ctx context.Context, r undo.Result, lost undo.Overwritt
 	j.out.Partial = j.out.Partial || j.Mine
 	if len(j.Skip) > 0 {
 		j.out.omit("left out " + undo.SomeAndMore(j.Skip, 3))
-		r.Plan = slices.DeleteFunc(r.Plan, func(d tree.Difference) bool { return slices.Contains(j.Skip, d.Name) })
+		r.Plan = slices.DeleteFunc(r.Plan, func(step tree.Step) bool { return slices.Contains(j.Skip, step.Path) })
 	}
 	var forbidden []string
-	plan := slices.DeleteFunc(r.Plan, func(d tree.Difference) bool {
-		if j.mayWrite(d.Name) {
+	plan := slices.DeleteFunc(r.Plan, func(step tree.Step) bool {
+		if j.mayWrite(step.Path) {
 			return false
 		}
-		forbidden = append(forbidden, d.Name)
+		forbidden = append(forbidden, step.Path)
 		return true
 	})
 	if forbidden != nil {
@@ -199,13 +203,13 @@ func (j *planJob) finish(ctx context.Context, r undo.Result, lost undo.Overwritt
 	if err != nil {
 		return err
 	}
-	txn, guarded, err := plan.Txn(ctx, g, limit)
+	txn, usesDirCond, err := plan.Txn(ctx, dirCond, limit)
 	if err = cmp.Or(err, j.now.Reserve(stepBytes*len(plan))); err != nil {
 		return err
 	}
-	if guarded {
-		j.out.DirCondition = &dirCondition{g.Dir, g.Rev}
+	if usesDirCond {
+		j.out.DirCondition = &dirCondition{dirCond.Dir, dirCond.Rev}
 	}
-	j.out.setSteps(plan, txn, lost)
+	j.out.setSteps(plan, txn, overwritten)
 	return nil
 }

@@ -158,7 +158,7 @@ func TestEnvRoundTrip(t *testing.T) {
 	})
 }
 
-// The checker and the parser agree on where each assignment ends, and on which variables exist.
+// envChecker and the parser agree on where each assignment ends, and on which variables exist.
 func TestEnvCheckerSeesAllVariables(t *testing.T) {
 	seed := need.Seed()
 	random := rand.New(rand.NewPCG(seed, 0))

@@ -26,9 +26,9 @@ func (e endlessReader) Read(p []byte) (int, error) {
 // A line without an end is rejected. The limit applies to each object, not to the dump.
 func TestOverlongLine(t *testing.T) {
 	longest := `{"path":"/a","value":"` + strings.Repeat(`\u0000`, 1<<20) + "\"}\n"
-	list, err := newDumpReader(io.MultiReader(strings.NewReader(longest+longest+`{"path":"/b","value":"`), endlessReader('x')))
+	dump, err := newDumpReader(io.MultiReader(strings.NewReader(longest+longest+`{"path":"/b","value":"`), endlessReader('x')))
 	for err == nil {
-		_, err = list.next()
+		_, err = dump.next()
 	}
 	if !errors.Is(err, errTooLong) || !strings.HasPrefix(err.Error(), "line 3:") {
 		t.Error(err)
@@ -41,10 +41,10 @@ func TestJoinedDumps(t *testing.T) {
 		"[F]\n[F,F]": 3, "[F] F": 2, "F\n [F]": 2, "[][][F]\n": 1,
 		"[F] x": refused, "[F]]": refused, "[F],[F]": refused, "[F,": refused, "[F][": refused, "[[F]]": refused,
 	} {
-		list, err := newDumpReader(strings.NewReader(strings.ReplaceAll(form, "F", `{"path":"/a","value":""}`)))
+		dump, err := newDumpReader(strings.NewReader(strings.ReplaceAll(form, "F", `{"path":"/a","value":""}`)))
 		got := 0
 		for err == nil {
-			_, err = list.next()
+			_, err = dump.next()
 			if err == nil {
 				got++
 			}

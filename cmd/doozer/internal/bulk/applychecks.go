@@ -107,34 +107,34 @@ func (a *applier) checkPlan(ctx context.Context, plan tree.Plan) error {
 		return err
 	}
 	var written []string
-	for _, d := range plan {
-		if d.A == nil {
+	for _, step := range plan {
+		if step.Wanted == nil {
 			continue
 		}
-		if err := a.checkText(d); err != nil {
+		if err := a.checkText(step); err != nil {
 			return err
 		}
-		written = append(written, d.Name)
+		written = append(written, step.Path)
 	}
 	return a.CheckKeyWrites(ctx, a.db, slices.Values(written))
 }
 
-// checkText returns an error if the new value of d is a broken text.
-func (a *applier) checkText(d tree.Difference) error {
+// checkText returns an error if the new value of step is a broken text.
+func (a *applier) checkText(step tree.Step) error {
 	var old []byte
-	if d.B != nil {
-		old = d.B.Value
+	if step.Current != nil {
+		old = step.Current.Value
 	}
-	local := a.localName(d.Name)
-	anyway := "nothing was changed; to store it anyway, run: " + a.Invocation() + " set " + cli.ShellQuote(d.Name)
-	err := cli.CheckText(d.Name, old, d.A.Value)
+	local := a.localName(step.Path)
+	anyway := "nothing was changed; to store it anyway, run: " + a.Invocation() + " set " + cli.ShellQuote(step.Path)
+	err := cli.CheckText(step.Path, old, step.Wanted.Value)
 	switch {
 	case err != nil && a.isEnvFile: // err shows a character of the value
 		return cli.Usagef("%s has a conflict marker, or is not JSON although the stored value is; %s", local, anyway)
 	case err != nil:
 		return cli.Usagef("%s: %w; %s --file %s", local, err, anyway, cli.ShellQuote(local))
 	case !a.isEnvFile:
-		a.WarnJSON(local, d.A.Value)
+		a.WarnJSON(local, step.Wanted.Value)
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func (a *applier) checkKeyDeletions(plan tree.Plan) error {
 	return nil
 }
 
-// checkDeletions returns an error if plan deletes files that the user has hardly meant.
+// checkDeletions returns an error if plan deletes files that the user probably wants to keep.
 func (a *applier) checkDeletions(plan tree.Plan) error {
 	deleted := deletions(plan)
 	unseen := a.flags.Yes && !a.flags.DryRun // nobody looks at the plan first

@@ -1,6 +1,6 @@
 package undo
 
-// This file finds the later changes that a plan discards.
+// This file finds the later changes that a plan would overwrite.
 
 import (
 	"cmp"
@@ -23,16 +23,16 @@ type Change struct {
 	Time            time.Time
 	Author, Message string
 	Del             bool
-	// Earlier counts the author's earlier changes of this kind and file that are not listed. See
-	// Planner.MaxOverwritten.
+	// Earlier is the number of changes that this one stands for, because Planner.MaxOverwritten has
+	// kept them out of the list. They are earlier ones with the same file, author and Del.
 	Earlier int
 
 	shownAuthor string // the author as people see it
 }
 
 func changeOf(f *client.File, del bool) Change {
-	credited, _ := etcdfile.Credit(f.Path, f.Author, f.Message)
-	return Change{Rev: f.Rev, Time: f.Time, Author: f.Author, Message: f.Message, Del: del, shownAuthor: WithoutPort(credited)}
+	author, _ := etcdfile.Credit(f.Path, f.Author, f.Message)
+	return Change{Rev: f.Rev, Time: f.Time, Author: f.Author, Message: f.Message, Del: del, shownAuthor: WithoutPort(author)}
 }
 
 // replaces reports whether c can stand for an earlier change of its file.
@@ -40,11 +40,11 @@ func (c Change) replaces(earlier Change) bool {
 	return c.shownAuthor == earlier.shownAuthor && c.Del == earlier.Del
 }
 
-// OverwrittenChanges has the changes that a plan discards, by path and oldest first.
+// OverwrittenChanges has the changes that a plan would overwrite, by path and oldest first.
 type OverwrittenChanges map[string][]Change
 
-// Harmless reports whether a revert of path discards only what its caller, who has that identity,
-// must have in mind: the caller's own changes, or the last change of the one file at path.
+// Harmless reports whether a revert of path overwrites only changes that its caller must know of:
+// the caller's own, or the last change of the one file at path. identity is that of the caller.
 func (o OverwrittenChanges) Harmless(path, identity string) bool {
 	if last := o[path]; len(o) == 1 && len(last) == 1 && last[0].Earlier == 0 {
 		return true
@@ -57,10 +57,10 @@ func (o OverwrittenChanges) Harmless(path, identity string) bool {
 	return true
 }
 
-// conflict is a file whose changes a plan discards.
+// conflict describes a file whose later changes a plan would overwrite.
 type conflict struct {
-	since int64        // the rev of the first change that may be lost
-	file  *client.File // a state that is lost, even if the log lacks it; nil if it was deleted
+	since int64        // the rev of the first change that may be overwritten
+	file  *client.File // an overwritten state, even if the log lacks it; nil for a deletion
 	until int64        // the rev that has ended that state, or 0 if it is current
 }
 
@@ -85,13 +85,13 @@ func (pl *Planner) readOverwritten(ctx context.Context, now tree.StateAt, scope 
 	}
 	// A directory's log omits a transaction that the history has thinned, but a file's log may
 	// have its part. Nothing else names the author of a deletion.
-	var own []fileset.Files
+	var singleFiles []fileset.Files
 	for _, path := range paths {
-		if len(paths) > maxLogs && len(own) < maxLogs && conflicts[path].lacksDeletion(r.overwritten[path]) {
-			own = append(own, fileset.Files{Globs: []string{path}})
+		if len(paths) > maxLogs && len(singleFiles) < maxLogs && conflicts[path].lacksDeletion(r.overwritten[path]) {
+			singleFiles = append(singleFiles, fileset.Files{Globs: []string{path}})
 		}
 	}
-	if _, err := r.read(ctx, own); err != nil {
+	if _, err := r.read(ctx, singleFiles); err != nil {
 		return nil, err
 	}
 	for path, found := range conflicts {
@@ -100,8 +100,8 @@ func (pl *Planner) readOverwritten(ctx context.Context, now tree.StateAt, scope 
 	return r.overwritten, nil
 }
 
-// coveringGlobs returns up to maxLogs files and directories that contain all paths, and are as deep as
-// possible. The paths are in byte order.
+// coveringGlobs returns up to maxLogs files and directories that contain all paths, and are as deep
+// as possible. The paths are in byte order.
 func coveringGlobs(paths []string) []fileset.Files {
 	best := []fileset.Files{fileset.Of("/")}
 	for depth, deeper := 1, true; deeper; depth++ {
@@ -166,7 +166,8 @@ func (r *overwriteReader) readLog(log logFunc, from int64) error {
 	return nil
 }
 
-// add records a change if it is lost, and newer than those that other logs had for its file.
+// add records a change if the plan overwrites it, and if it is newer than those that other logs had
+// for its file.
 func (r *overwriteReader) add(ev *client.Event) error {
 	found, ok := r.conflicts[ev.Path]
 	if _, isUndone := slices.BinarySearch(r.undone, ev.Rev); !ok || ev.Rev < found.since || isUndone {

@@ -14,7 +14,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
-// TimeHelp describes the times that a When accepts.
+// TimeHelp describes the times that a RevOrTime accepts.
 const TimeHelp = `A time is local unless it has a zone. It can be 14:00, 'yesterday 14:00', a
 date, what date and git log print, or a time span before now: 10m, 2h, 3d.`
 
@@ -27,8 +27,9 @@ type RevOrTime struct {
 	// resulting rev are then as they were at that time.
 	Partial bool
 
-	name, text string
-	parsedAt   time.Time // the "now" to which text refers
+	name     string    // of the flag, with its dashes
+	text     string    // its value, as the user has typed it
+	parsedAt time.Time // the "now" to which text refers
 	// futureErr is the error for a time in the future. The store may have later times if a
 	// clock was ahead, so it applies only if the files have no change at that time or later.
 	futureErr error

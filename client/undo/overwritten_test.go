@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestAround(t *testing.T) {
+func TestCoveringGlobs(t *testing.T) {
 	numbered := func(format string, n int) (paths []string) {
 		for i := range n {
 			paths = append(paths, fmt.Sprintf(format, i))

@@ -9,14 +9,22 @@ import (
 	"github.com/doozer-store/doozer/client"
 )
 
-// Visibility describes the files that the caller can search for a rev. Nodes don't reveal whether a rev
-// has other changes. But a caller can read each file that it may write, so it sees its own revs whole.
+// Visibility lists the files whose history the caller may read, to search them for the changes of a
+// rev.
+//
+// Nodes don't reveal whether a rev has also changed other files. But a caller may read each file
+// that it may write, so it sees all changes of its own revs.
 type Visibility struct {
-	// Globs match the files that undo searches. Dirs are the directories that the caller may read.
-	Globs, Dirs   []string
-	ReadIsLimited bool // the caller may not read all files
-	HasExceptions bool // its rule may hide files that match Globs
-	exceptions    []string
+	// Globs match the files that undo searches: all files if the caller may read the root, and
+	// otherwise those that it may write.
+	Globs []string
+	// Dirs are the directories that the caller may read.
+	Dirs []string
+	// ReadIsLimited reports that the caller may not read all files.
+	ReadIsLimited bool
+	// HasExceptions reports that the caller's access rule may hide files that match Globs.
+	HasExceptions bool
+	exceptions    []string // the globs of those files
 }
 
 // VisibilityOf asks a node for the rights of the caller.
@@ -25,15 +33,15 @@ func VisibilityOf(ctx context.Context, db *client.Client) (*Visibility, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Visibility{Globs: []string{"/**"}, Dirs: []string{"/"}, exceptions: rights.Excepted}
-	s.HasExceptions = len(rights.Excepted) > 0
-	s.ReadIsLimited = s.HasExceptions
+	v := &Visibility{Globs: []string{"/**"}, Dirs: []string{"/"}, exceptions: rights.Excepted}
+	v.HasExceptions = len(rights.Excepted) > 0
+	v.ReadIsLimited = v.HasExceptions
 	if !slices.Contains(rights.Readable, "/") {
-		s.ReadIsLimited = true
-		s.Globs = rights.Writable
-		s.Dirs = rights.Readable
+		v.ReadIsLimited = true
+		v.Globs = rights.Writable
+		v.Dirs = rights.Readable
 	}
-	return s, nil
+	return v, nil
 }
 
 // MayHide reports whether the rule may except a file at or below path.

@@ -8,27 +8,29 @@ import (
 	"github.com/doozer-store/doozer/client/tree"
 )
 
-// AuthorSummary is the part of an undo that takes back the changes of one author.
+// AuthorSummary describes the part of an undo that takes back the changes of one author.
 type AuthorSummary struct {
-	Author            string
-	Revs              tree.Revs
-	Restored, Deleted []string
+	Author   string
+	Revs     tree.Revs // of the author's changes
+	Restored []string  // the paths that get an earlier value
+	Deleted  []string  // the paths that the undo deletes
 }
 
-// summarizeByAuthor divides plan by author, in the order of their first revs. A file can be in several shares.
+// summarizeByAuthor divides plan by author, in the order of their first revs. A file can be in
+// several summaries.
 func summarizeByAuthor(plan tree.Plan, byPath map[string][]*edit) []*AuthorSummary {
 	byAuthor := map[string]*AuthorSummary{}
-	for _, d := range plan {
-		for _, e := range byPath[d.Name] {
+	for _, step := range plan {
+		for _, e := range byPath[step.Path] {
 			if byAuthor[e.shownAuthor] == nil {
 				byAuthor[e.shownAuthor] = &AuthorSummary{Author: e.shownAuthor}
 			}
 			s := byAuthor[e.shownAuthor]
 			s.Revs = append(s.Revs, e.rev)
-			if d.A == nil {
-				s.Deleted = append(s.Deleted, d.Name)
+			if step.Wanted == nil {
+				s.Deleted = append(s.Deleted, step.Path)
 			} else {
-				s.Restored = append(s.Restored, d.Name)
+				s.Restored = append(s.Restored, step.Path)
 			}
 		}
 	}
@@ -41,7 +43,8 @@ func summarizeByAuthor(plan tree.Plan, byPath map[string][]*edit) []*AuthorSumma
 	return slices.SortedFunc(maps.Values(byAuthor), func(a, b *AuthorSummary) int { return slices.Compare(a.Revs, b.Revs) })
 }
 
-// WithoutPort returns an author without its port. A client without a key gets a new one for each connection.
+// WithoutPort returns an author without its port. A client without a key gets a new one for each
+// connection.
 func WithoutPort(author string) string {
 	if host, _, err := net.SplitHostPort(author); err == nil {
 		return host
