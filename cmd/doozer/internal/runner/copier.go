@@ -15,7 +15,7 @@ type outputCopier struct {
 	commandEnds []*os.File // the command's ends of the pipes
 	wg          sync.WaitGroup
 
-	mu        sync.Mutex // guards end
+	mu        sync.Mutex // guards lastBytes
 	lastBytes []byte
 }
 
@@ -39,7 +39,7 @@ func newOutputCopier(cmd *exec.Cmd, limit int) (*outputCopier, error) {
 		*out = w
 		c.commandEnds = append(c.commandEnds, w)
 		c.wg.Go(func() {
-			defer r.Close() // if the guard's output is closed, the command gets SIGPIPE, as without a copier
+			defer r.Close() // if the guard's output is closed, the command gets SIGPIPE, as it would without the pipe
 			_, _ = io.Copy(to, io.TeeReader(r, c))
 		})
 	}

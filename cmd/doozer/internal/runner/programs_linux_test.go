@@ -64,13 +64,13 @@ func (s *script) run() (outlived bool) {
 	return syscall.Kill(s.program(), syscall.SIGKILL) == nil
 }
 
-// awaitProbe waits until the script is ready, and its guard has a witness.
+// awaitProbe waits until the script is ready, and its guard has a signalProbe.
 func (s *script) awaitProbe() {
 	s.await("ready")
 	until(func() bool { return slices.ContainsFunc(childrenOf(strconv.Itoa(s.guard.cmd.Process.Pid)), isProbe) })
 }
 
-// isProbe reports whether a process runs the script of the witness. Before that, a new child
+// isProbe reports whether a process runs the script of the probe. Before that, a new child
 // of the guard may still be outside the command's process group.
 func isProbe(pid int) bool {
 	args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))

@@ -127,27 +127,27 @@ func TestWorkersWithoutGrace(t *testing.T) {
 	t.Parallel()
 	s := newServer(t, "waits sh -c 'echo $$ >pid; exec sleep 1000'", nil)
 	s.Grace = noGrace
-	w := &guardProcess{reports: gob.NewEncoder(io.Discard)}
-	l := &startOrder{Command: s.Command, Forever: true}
-	l.Env = append(os.Environ(), s.Env...)
-	w.begin(order{Start: l})
-	if w.pid == 0 {
+	gp := &guardProcess{reports: gob.NewEncoder(io.Discard)}
+	o := &startOrder{Command: s.Command, Forever: true}
+	o.Env = append(os.Environ(), s.Env...)
+	gp.begin(order{Start: o})
+	if gp.pid == 0 {
 		t.Fatal("the server has not started")
 	}
-	defer w.signalGroup(syscall.SIGKILL)
+	defer gp.signalGroup(syscall.SIGKILL)
 	worker := s.program()
 
 	before := session.BootTime()
-	w.signal(syscall.SIGTERM)
+	gp.signal(syscall.SIGTERM)
 	s.await("log")
-	w.advance(before + workerWait - time.Second)
-	if w.gotTerm[worker] {
+	gp.advance(before + workerWait - time.Second)
+	if gp.gotTerm[worker] {
 		t.Error("the worker has got SIGTERM early")
 	}
-	w.advance(session.BootTime() + workerWait)
-	poll.Until(t, "the server exits", func() bool { return isZombie(w.pid) })
-	if w.killAt != never {
-		t.Errorf("SIGKILL is due at %v", w.killAt)
+	gp.advance(session.BootTime() + workerWait)
+	poll.Until(t, "the server exits", func() bool { return isZombie(gp.pid) })
+	if gp.killAt != never {
+		t.Errorf("SIGKILL is due at %v", gp.killAt)
 	}
 }
 

@@ -38,9 +38,9 @@ func RunGuard(args []string) int {
 		_ = syscall.SetNonblock(fd, true)
 		pipes[i] = os.NewFile(uintptr(fd), name)
 	}
-	w := &guardProcess{orders: make(chan order), reports: gob.NewEncoder(pipes[1])}
-	go w.read(pipes[0])
-	return w.run()
+	gp := &guardProcess{orders: make(chan order), reports: gob.NewEncoder(pipes[1])}
+	go gp.read(pipes[0])
+	return gp.run()
 }
 
 // guardProcess is the state of the guard process. The goroutine of run owns it.
@@ -99,12 +99,16 @@ type commandState struct {
 	// deniedPid is the process that warnIfDenied has named, or 0.
 	deniedPid int
 
+	// deadline is the time by which the command must have ended, unless start.Forever is set.
 	deadline time.Duration
 	// lostAt is the time at which the deadline has stopped the command, or 0.
 	lostAt time.Duration
-	// killAt is the time of SIGKILL. The remaining programs get SIGTERM at termAt, and
-	// doozer names one of them at warnAt.
-	killAt, termAt, warnAt time.Duration
+	// killAt is the time of SIGKILL.
+	killAt time.Duration
+	// termAt is the time at which the programs that outlive the first process get SIGTERM.
+	termAt time.Duration
+	// warnAt is the time at which doozer names one of those programs.
+	warnAt time.Duration
 	// escalateAt is the time at which SIGTERM follows the SIGINT that stops a server, or 0.
 	escalateAt time.Duration
 	// termWorkersAt is the time at which the workers of a server without a grace get SIGTERM.
@@ -116,7 +120,7 @@ type commandState struct {
 // enter advances the phase to at least p.
 func (cs *commandState) enter(p phase) { cs.phase = max(cs.phase, p) }
 
-// guardTick is the interval at which the watchdog looks at a command that starts or stops. On
+// guardTick is the interval at which the guard looks at a command that starts or stops. On
 // a system whose timers all stop while the machine sleeps, it also reads the clock that often.
 const guardTick = 50 * time.Millisecond
 
@@ -141,10 +145,10 @@ func (gp *guardProcess) run() int {
 	// Signals from a terminal or a service manager reach the command through
 	// doozer. The guard must outlive the command, so it does not exit. It forwards
 	// only SIGTERM.
-	passed, _ := Signals(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP,
+	received, _ := Signals(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP,
 		syscall.SIGQUIT, syscall.SIGPIPE, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU)
-	changed := make(chan os.Signal, 1)
-	signal.Notify(changed, syscall.SIGCHLD)
+	childChanged := make(chan os.Signal, 1)
+	signal.Notify(childChanged, syscall.SIGCHLD)
 	adoptOrphans()
 	tick := time.NewTicker(guardTick)
 	defer tick.Stop()
@@ -174,12 +178,12 @@ func (gp *guardProcess) run() int {
 			if gp.pid != 0 {
 				gp.stop(cli.ChildGrace)
 			}
-		case sig := <-passed:
+		case sig := <-received:
 			gp.receive(sig)
-		case <-changed:
+		case <-childChanged:
 			// systemd sends SIGTERM to all processes at once. An exit that follows is a stop.
-			for len(passed) > 0 {
-				gp.receive(<-passed)
+			for len(received) > 0 {
+				gp.receive(<-received)
 			}
 			gp.reap()
 		case <-alarm.Rings():
@@ -195,20 +199,20 @@ func (gp *guardProcess) run() int {
 	return cli.StatusDone
 }
 
-// isIdle reports whether only an event or the time of wakeAt can give the watchdog work. A server
+// isIdle reports whether only an event or the time of wakeAt can give the guard work. A server
 // may run for months, and should cost no processor time.
 func (gp *guardProcess) isIdle() bool {
 	isEnding := gp.exit != nil || gp.phase >= stopping || len(gp.workers) > 0
 	return !isEnding && !gp.lacksProbe()
 }
 
-// lacksProbe reports whether a command runs that needs a witness, and has none.
+// lacksProbe reports whether a command runs that needs a signalProbe, and has none.
 func (gp *guardProcess) lacksProbe() bool {
 	needsOne := gp.pid != 0 && gp.exit == nil && gp.phase < askedToStop
 	return needsOne && gp.probe.pid == 0 && !gp.probe.cannotRun
 }
 
-// wakeAt returns the time at which an idle watchdog must call advance.
+// wakeAt returns the time at which an idle guard must call advance.
 func (gp *guardProcess) wakeAt(now time.Duration) time.Duration {
 	at := never
 	if gp.pid != 0 && !gp.start.Forever {
@@ -383,8 +387,9 @@ func (gp *guardProcess) kill() {
 	gp.warnIfDenied()
 }
 
-// signal sends sig to the command's process group. Other requests than one to stop go only to the
-// first process, because they would kill or suspend the workers of many servers.
+// signal sends sig to the command. A signal that asks it to stop goes to its process group. Any
+// other goes only to the first process, because it would kill or suspend the workers of many
+// servers.
 func (gp *guardProcess) signal(sig syscall.Signal) {
 	if sig == syscall.SIGTERM || sig == syscall.SIGINT {
 		gp.enter(askedToStop)

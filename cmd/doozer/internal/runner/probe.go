@@ -11,16 +11,17 @@ import (
 // a trap exits normally.
 type signalProbe struct {
 	pid   int      // 0 if none runs
-	input *os.File // the witness exits with status 0 when this is closed
-	// cannotRun is set if the witness can't run, as in an image without a shell. Such an
+	input *os.File // the probe exits with status 0 when this is closed
+	// cannotRun is set if the probe can't run, as in an image without a shell. Such an
 	// image has no scripts either.
 	cannotRun bool
 }
 
-// probeScript turns SIGQUIT into a status, because that signal would dump a core.
+// probeScript turns SIGQUIT into a status, because that signal would dump a core. The name of its
+// variable identifies the probe in a list of processes.
 const probeScript = "trap 'exit 131' QUIT; read doozer_witness; exit 0"
 
-// join starts the witness in a process group, unless it already runs.
+// join starts the probe in a process group, unless it already runs.
 func (p *signalProbe) join(group int) {
 	if p.pid != 0 || p.cannotRun {
 		return
@@ -43,13 +44,13 @@ func (p *signalProbe) join(group int) {
 	p.input = input
 }
 
-// askToExit makes the witness exit. It first acts on a signal that it has already got.
+// askToExit makes the probe exit. It first acts on a signal that it has already got.
 func (p *signalProbe) askToExit() {
 	p.input.Close()
 	syscall.Kill(p.pid, syscall.SIGCONT)
 }
 
-// noteExit records the exit of the witness, and returns the signal that it has got, or 0.
+// noteExit records the exit of the probe, and returns the signal that it has got, or 0.
 func (p *signalProbe) noteExit(e Exit) syscall.Signal {
 	p.input.Close()
 	p.pid = 0

@@ -10,30 +10,30 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
-// The watchdog ticks only while a command starts or stops. Otherwise it sleeps until wakeAt.
+// The guard ticks only while a command starts or stops. Otherwise it sleeps until wakeAt.
 func TestWakeAt(t *testing.T) {
 	const now, ticks = time.Hour, 0
 	for name, c := range map[string]struct {
 		change func(*commandState)
 		want   time.Duration
 	}{
-		"no command":           {func(r *commandState) { *r = commandState{} }, never},
+		"no command":           {func(cs *commandState) { *cs = commandState{} }, never},
 		"a deadline":           {func(*commandState) {}, now + 55*time.Second},
-		"no deadline":          {func(r *commandState) { r.start.Forever = true }, never},
-		"a terminal":           {func(r *commandState) { r.terminal.isOpen = true }, now + terminalCheck},
-		"a terminal, too late": {func(r *commandState) { r.terminal.isOpen, r.deadline = true, now }, now - 5*time.Second},
-		"no witness yet":       {func(r *commandState) { r.probe.pid = 0 }, ticks},
-		"no shell":             {func(r *commandState) { r.probe = signalProbe{cannotRun: true} }, now + 55*time.Second},
-		"a survived SIGINT":    {func(r *commandState) { r.phase, r.probe.pid = askedToStop, 0 }, now + 55*time.Second},
-		"workers to stop":      {func(r *commandState) { r.phase, r.workers = askedToStop, []int{3} }, ticks},
-		"a grace":              {func(r *commandState) { r.phase = stopping }, ticks},
-		"remaining programs":   {func(r *commandState) { r.exit = &Exit{} }, ticks},
+		"no deadline":          {func(cs *commandState) { cs.start.Forever = true }, never},
+		"a terminal":           {func(cs *commandState) { cs.terminal.isOpen = true }, now + terminalCheck},
+		"a terminal, too late": {func(cs *commandState) { cs.terminal.isOpen, cs.deadline = true, now }, now - 5*time.Second},
+		"no probe yet":         {func(cs *commandState) { cs.probe.pid = 0 }, ticks},
+		"no shell":             {func(cs *commandState) { cs.probe = signalProbe{cannotRun: true} }, now + 55*time.Second},
+		"a survived SIGINT":    {func(cs *commandState) { cs.phase, cs.probe.pid = askedToStop, 0 }, now + 55*time.Second},
+		"workers to stop":      {func(cs *commandState) { cs.phase, cs.workers = askedToStop, []int{3} }, ticks},
+		"a grace":              {func(cs *commandState) { cs.phase = stopping }, ticks},
+		"remaining programs":   {func(cs *commandState) { cs.exit = &Exit{} }, ticks},
 	} {
-		w := &guardProcess{start: &startOrder{Term: 5 * time.Second}, pid: 1, probe: signalProbe{pid: 2}, deadline: now + time.Minute}
-		c.change(&w.commandState)
+		gp := &guardProcess{start: &startOrder{Term: 5 * time.Second}, pid: 1, probe: signalProbe{pid: 2}, deadline: now + time.Minute}
+		c.change(&gp.commandState)
 		var got time.Duration
-		if w.isIdle() {
-			got = w.wakeAt(now)
+		if gp.isIdle() {
+			got = gp.wakeAt(now)
 		}
 		if got != c.want {
 			t.Errorf("%s: wakes at %v, want %v", name, got, c.want)
