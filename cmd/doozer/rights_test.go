@@ -21,7 +21,7 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/output"
 )
 
-// use is a command line that needs the rights of one row of needs.
+// use is a command line that needs the rights of one row of rightsOfVerbs.
 type use struct {
 	row    string // verbs and, after a colon, when
 	before string // lines that the administrator runs first, separated by "; "

@@ -90,8 +90,8 @@ func TestUndoOfIncompleteChange(t *testing.T) {
 	})
 }
 
-// TestUndoOfChangeWithLostPart lets the history drop the first of two parts.
-func TestUndoOfChangeWithLostPart(t *testing.T) {
+// TestUndoOfChangeWithMissingPart lets the history drop the first of two parts.
+func TestUndoOfChangeWithMissingPart(t *testing.T) {
 	withKeys(t, smallHistory, func(t *testing.T, n *clitest.Node) {
 		clitest.Step{Line: "set /busy 1 -m '(load continues)'"}.On(t, n)
 		clitest.Step{Line: fmt.Sprintf("set /quiet 1 -m '(part 2, since rev %d)'", currentRev(t, n.DB))}.On(t, n)
@@ -170,11 +170,11 @@ func TestPreviewNamesEveryLoss(t *testing.T) {
 			load("better", " -a ann.key")
 			load("best", " -a ann.key")
 			clitest.Step{Line: "del -r /a -a bob.key", Stderr: ".*"}.On(t, n)
-			losses := fmt.Sprintf(`.*/a/0000 was changed by ann at \S+ \(rev %d\)[^\n]* at rev %d\n[^\n]*/a/0000 was deleted by bob at \S+ \(rev %d\).*`, bad+2, bad+1, bad+3)
+			overwritten := fmt.Sprintf(`.*/a/0000 was changed by ann at \S+ \(rev %d\)[^\n]* at rev %d\n[^\n]*/a/0000 was deleted by bob at \S+ \(rev %d\).*`, bad+2, bad+1, bad+3)
 			for _, step := range []clitest.Step{
-				{Line: fmt.Sprint("undo --dry-run ", bad), Status: cli.StatusCondition, Stderr: losses},
-				{Line: fmt.Sprint("undo --dry-run --overwrite ", bad), Stdout: "set .*", Stderr: losses},
-				{Line: fmt.Sprint("revert /a --dry-run --to ", bad), Stdout: "set .*", Stderr: losses},
+				{Line: fmt.Sprint("undo --dry-run ", bad), Status: cli.StatusCondition, Stderr: overwritten},
+				{Line: fmt.Sprint("undo --dry-run --overwrite ", bad), Stdout: "set .*", Stderr: overwritten},
+				{Line: fmt.Sprint("revert /a --dry-run --to ", bad), Stdout: "set .*", Stderr: overwritten},
 			} {
 				step.On(t, n)
 			}
@@ -182,8 +182,8 @@ func TestPreviewNamesEveryLoss(t *testing.T) {
 	}
 }
 
-// TestPreviewReadsFewLogs checks that the losses of many files don't cost a log for each, if a busy
-// file has thinned the history, or if the key may read only some directories.
+// TestPreviewReadsFewLogs checks that the overwritten changes of many files don't cost a log for
+// each, if a busy file has thinned the history, or if the key may read only some directories.
 func TestPreviewReadsFewLogs(t *testing.T) {
 	withKeys(t, smallHistory, func(t *testing.T, n *clitest.Node) {
 		clitest.Step{Line: "access add ann --write '/a/**' --write '/b/**' --write '/b/*' --out ann.key"}.On(t, n)
@@ -206,8 +206,8 @@ func TestPreviewReadsFewLogs(t *testing.T) {
 			}
 		})
 		for _, line := range []string{"undo --overwrite --only /a --only /b", "undo --overwrite -a ann.key", "revert /a --partial --to"} {
-			losses := fmt.Sprintf(`.*/a/0000 was changed by ann at \S+ \(rev %d\)[^\n]* at rev %d\n.*`, bad+2, bad+1)
-			clitest.Step{Line: fmt.Sprint(line, " ", bad, " --dry-run"), Stdout: "set .*", Stderr: losses}.On(t, n)
+			overwritten := fmt.Sprintf(`.*/a/0000 was changed by ann at \S+ \(rev %d\)[^\n]* at rev %d\n.*`, bad+2, bad+1)
+			clitest.Step{Line: fmt.Sprint(line, " ", bad, " --dry-run"), Stdout: "set .*", Stderr: overwritten}.On(t, n)
 			if count := logs.Swap(0); count == 0 || count >= 20 {
 				t.Errorf("%s has read %d logs", line, count)
 			}
@@ -223,8 +223,8 @@ func TestPreviewAbridgesBusyFile(t *testing.T) {
 			n.Write(t, "/a", "later")
 			n.Write(t, "/b", "")
 		}
-		losses := `[^\n]* at rev (\d+ ){99}\.\.\. \d+\n[^\n]*nothing was undone[^\n]*\n`
-		clitest.Step{Line: fmt.Sprint("undo ", bad), Status: cli.StatusCondition, Stderr: losses}.On(t, n)
+		overwritten := `[^\n]* at rev (\d+ ){99}\.\.\. \d+\n[^\n]*nothing was undone[^\n]*\n`
+		clitest.Step{Line: fmt.Sprint("undo ", bad), Status: cli.StatusCondition, Stderr: overwritten}.On(t, n)
 	})
 }
 
@@ -259,12 +259,13 @@ func TestPreviewNamesThinnedDeletion(t *testing.T) {
 		for range 150 {
 			n.Write(t, "/a/busy", "1")
 		}
-		losses := fmt.Sprintf(`[^\n]*/a/16 was deleted later, and is one of 4 such files.*/a/00 was deleted by \S+ at \S+ \(rev %d\)[^\n]*nothing was undone.*`, bad+3)
-		clitest.Step{Line: fmt.Sprint("undo --only /a ", bad), Status: cli.StatusCondition, Stderr: losses}.On(t, n)
+		overwritten := fmt.Sprintf(`[^\n]*/a/16 was deleted later, and is one of 4 such files.*/a/00 was deleted by \S+ at \S+ \(rev %d\)[^\n]*nothing was undone.*`, bad+3)
+		clitest.Step{Line: fmt.Sprint("undo --only /a ", bad), Status: cli.StatusCondition, Stderr: overwritten}.On(t, n)
 	})
 }
 
-// TestPreviewReadsNarrowLogs checks that the losses of many files don't cost the log of all files.
+// TestPreviewReadsNarrowLogs checks that the overwritten changes of many files don't cost the log
+// of all files.
 func TestPreviewReadsNarrowLogs(t *testing.T) {
 	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
 		for _, value := range []string{"good", "bad", "better"} {
@@ -296,7 +297,7 @@ func TestPreviewNamesDeletionBetween(t *testing.T) {
 		clitest.Step{Line: "del /a", Stdout: ".*"}.On(t, n)
 		n.Write(t, "/a", "worse")
 		n.Write(t, "/a", "worse")
-		losses := fmt.Sprintf(`[^\n]*discards that, and this author's changes at rev %d\n[^\n]*restored /a\n`, bad+1)
-		clitest.Step{Line: fmt.Sprint("undo --overwrite ", bad, " ", bad+2), Stdout: ".*", Stderr: losses}.On(t, n)
+		overwritten := fmt.Sprintf(`[^\n]*discards that, and this author's changes at rev %d\n[^\n]*restored /a\n`, bad+1)
+		clitest.Step{Line: fmt.Sprint("undo --overwrite ", bad, " ", bad+2), Stdout: ".*", Stderr: overwritten}.On(t, n)
 	})
 }

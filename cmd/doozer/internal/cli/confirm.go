@@ -12,7 +12,8 @@ import (
 
 // ConfirmFlags are the flags of a verb that prints a plan and asks before it follows it.
 type ConfirmFlags struct {
-	Yes, DryRun bool
+	Yes    bool // --yes
+	DryRun bool // --dry-run
 }
 
 // Add adds --yes and --dry-run to cmd.

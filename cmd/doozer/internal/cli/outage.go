@@ -12,7 +12,8 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
-// outageState is the state of a verb's monitors. It is safe for concurrent use.
+// outageState is shared by the goroutines of Env.Monitor, which watch whether the store is
+// reachable. It is safe for concurrent use.
 type outageState struct {
 	// ctx is the context of the monitors, and wg counts them. stopVerb cancels the verb's context.
 	ctx      context.Context

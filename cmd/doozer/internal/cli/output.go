@@ -141,7 +141,7 @@ func NewTable(out *bufio.Writer, headings ...string) *Table {
 	return t
 }
 
-// Add adds a row with one cell for each column. Pass text from users through Plain
+// Add adds a row with one cell for each column. Pass text from users through Escape
 // first.
 func (t *Table) Add(cells ...string) error {
 	for i, cell := range cells {

@@ -71,11 +71,11 @@ func (c *cache) load(db *client.Client) (variables, error) {
 }
 
 // recordProved records the variables of a program that has settled.
-func (c *cache) recordProved(good variables) {
+func (c *cache) recordProved(proved variables) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.isSaved = c.isSaved && good.equal(c.proved)
-	c.proved = good
+	c.isSaved = c.isSaved && proved.equal(c.proved)
+	c.proved = proved
 	c.save()
 }
 

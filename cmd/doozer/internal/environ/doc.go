@@ -5,6 +5,9 @@
 // starts and stops the program, and reports how it fares. An updater follows the files, waits for
 // this instance's turn, and then passes the new settings to the supervisor.
 //
+// Settings are proved once the program has run with them for long enough, or has passed its check.
+// A turn is the time for which an instance holds the lock, and may restart its program.
+//
 // Five rules stop a bad value at the first instance:
 //
 //  1. A turn proves the settings: the program must run for --settle, or pass --check (check.go).

@@ -36,12 +36,12 @@ func (r *reporter) publish(ctx context.Context, db *client.Client, stored settin
 		}
 	}
 	if r.mayMissFiles || stored.written != r.seen.written || !slices.Equal(stored.dirs, r.seen.dirs) {
-		sight, err := tree.VisibilityOf(ctx, db)
+		visibility, err := tree.VisibilityOf(ctx, db)
 		if err != nil {
 			return err
 		}
 		r.seen = stored
-		r.mayMissFiles = slices.ContainsFunc(stored.dirs, func(d rollout.Dir) bool { return sight.MayHide(d.Path) })
+		r.mayMissFiles = slices.ContainsFunc(stored.dirs, func(d rollout.Dir) bool { return visibility.MayHide(d.Path) })
 	}
 	report.Seen = r.seen.rev
 	for _, d := range r.seen.dirs {

@@ -31,10 +31,10 @@ func (c *command) heldLocks(ctx context.Context, db *client.Client, path string)
 			}
 		}
 	}
-	dead, _ := inspect.Read(ctx, db, func(m *inspect.PinnedStore) (map[string]bool, error) {
+	dead, _ := inspect.Read(ctx, db, func(ps *inspect.PinnedStore) (map[string]bool, error) {
 		dead := map[string]bool{}
 		for id := range held {
-			owner, _ := m.Owner(ctx, id)
+			owner, _ := ps.Owner(ctx, id)
 			dead[id] = owner.Dead
 		}
 		return dead, nil

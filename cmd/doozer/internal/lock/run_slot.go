@@ -121,7 +121,7 @@ func claim(ctx context.Context, st session.Store, name string, p *lockqueue.Gran
 			return s, nil
 		case errors.Is(err, client.ErrRevMismatch):
 			// Another holder has claimed the slot, or this holder has claimed it
-			// with an earlier request whose response was lost.
+			// with an earlier request whose response never came.
 		case !lockqueue.Transient(err):
 			return storedSlot{}, err
 		case sleep.For(ctx, cli.RetryPause) != nil:

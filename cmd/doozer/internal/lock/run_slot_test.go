@@ -185,11 +185,11 @@ func TestRunRows(t *testing.T) {
 		b.enter(second, 2)
 		b.st.Set("/lock/web/e/0123456789abcdef0123456789abcdef-1", `{"v":1}`)
 		third, _ := b.join()
-		life, err := third.Generation(t.Context())
+		gen, err := third.Generation(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.st.Set("/lock/web/e/"+life.ID()+"-1", `{"v":1,"why":"tests"}`)
+		b.st.Set("/lock/web/e/"+gen.ID()+"-1", `{"v":1,"why":"tests"}`)
 		m, err := inspect.At(t.Context(), withoutRights{c}, 0, time.Now())
 		if err != nil {
 			t.Fatal(err)

@@ -29,8 +29,8 @@ import (
 // waitFor waits as "doozer lock x --wait" does. It returns the time that this took.
 func waitFor(t *testing.T, p *sessiontest.Program, wait time.Duration, opts ...lock.Option) (time.Duration, error) {
 	env := &cli.Env{Subject: "x", Timeout: cli.TimeoutFlag{Limit: 5 * time.Second}}
-	r := &holder{c: &command{env}, wait: wait}
-	r.acquire = func(ctx context.Context, s *session.Session, try bool) (turn, error) {
+	h := &holder{c: &command{env}, wait: wait}
+	h.acquire = func(ctx context.Context, s *session.Session, try bool) (turn, error) {
 		if try {
 			return lock.Try(ctx, s, "x", opts...)
 		}
@@ -39,7 +39,7 @@ func waitFor(t *testing.T, p *sessiontest.Program, wait time.Duration, opts ...l
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
 	defer cancel()
 	began := time.Now()
-	_, err := r.awaitTurn(ctx, p.Session)
+	_, err := h.awaitTurn(ctx, p.Session)
 	return time.Since(began), err
 }
 
@@ -139,15 +139,15 @@ func TestWaitReadsHoldersOnce(t *testing.T) {
 func TestShortWaitFindsLockHeld(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		env := &cli.Env{Subject: "x", Timeout: cli.TimeoutFlag{Limit: 5 * time.Second}}
-		r := &holder{c: &command{env}, wait: time.Millisecond}
-		r.acquire = func(ctx context.Context, _ *session.Session, try bool) (turn, error) {
+		h := &holder{c: &command{env}, wait: time.Millisecond}
+		h.acquire = func(ctx context.Context, _ *session.Session, try bool) (turn, error) {
 			if try {
 				return nil, lockqueue.ErrHeld
 			}
 			<-ctx.Done()
 			return nil, client.ErrUnreachable
 		}
-		_, err := r.awaitTurn(t.Context(), sessiontest.Start(t, st).Session)
+		_, err := h.awaitTurn(t.Context(), sessiontest.Start(t, st).Session)
 		if fmt.Sprint(err) != "not acquired within 1ms" {
 			t.Error(err)
 		}
@@ -215,11 +215,11 @@ func TestWaitEndsBehindDeadHolderAndWaiter(t *testing.T) {
 func TestWaitEndsAtFrozenNode(t *testing.T) {
 	// The real verb handles signals, which is impossible in simulated time.
 	register := func(env *cli.Env, root *cobra.Command) {
-		r := &holder{c: &command{env}, ttl: session.DefaultTTL, wait: 3 * time.Second}
-		r.acquire = func(ctx context.Context, s *session.Session, _ bool) (turn, error) { return lock.Acquire(ctx, s, "x") }
+		h := &holder{c: &command{env}, ttl: session.DefaultTTL, wait: 3 * time.Second}
+		h.acquire = func(ctx context.Context, s *session.Session, _ bool) (turn, error) { return lock.Acquire(ctx, s, "x") }
 		env.Add(root, cli.Verb{Use: "queue-up", Run: func(ctx context.Context, _ *cobra.Command, _ []string) error {
-			return r.withSession(ctx, nil, func(_ *client.Client, s *session.Session) error {
-				_, err := r.awaitTurn(ctx, s)
+			return h.withSession(ctx, nil, func(_ *client.Client, s *session.Session) error {
+				_, err := h.awaitTurn(ctx, s)
 				return err
 			})
 		}})
@@ -240,9 +240,9 @@ func TestTimeoutLimitsWithdrawal(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		p := sessiontest.Start(t, st)
 		p.Client.Cut()
-		r := &holder{c: &command{&cli.Env{Timeout: cli.TimeoutFlag{Limit: time.Second, Given: true}}}}
+		h := &holder{c: &command{&cli.Env{Timeout: cli.TimeoutFlag{Limit: time.Second, Given: true}}}}
 		began := time.Now()
-		_, err := r.lastTry(t.Context(), p.Session)
+		_, err := h.lastTry(t.Context(), p.Session)
 		if took := time.Since(began); err == nil || took != time.Second {
 			t.Errorf("after %v: %v", took, err)
 		}
@@ -300,17 +300,17 @@ func TestTurnAfterOutageLasts(t *testing.T) {
 func TestWaitEndsInRequest(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		s := sessiontest.Start(t, st).Session
-		r := &holder{c: &command{&cli.Env{Subject: "x"}}, wait: time.Millisecond}
-		r.acquire = func(ctx context.Context, _ *session.Session, try bool) (turn, error) {
+		h := &holder{c: &command{&cli.Env{Subject: "x"}}, wait: time.Millisecond}
+		h.acquire = func(ctx context.Context, _ *session.Session, try bool) (turn, error) {
 			if try {
 				return nil, lockqueue.ErrHeld
 			}
-			time.Sleep(r.wait)
+			time.Sleep(h.wait)
 			return nil, context.DeadlineExceeded
 		}
 		for range 100 { // either timer may fire first
-			if _, err := r.awaitTurn(t.Context(), s); err == nil || err.Error() != r.notAcquired().Error() {
-				t.Fatalf("%v, want %v", err, r.notAcquired())
+			if _, err := h.awaitTurn(t.Context(), s); err == nil || err.Error() != h.notAcquired().Error() {
+				t.Fatalf("%v, want %v", err, h.notAcquired())
 			}
 		}
 	})

@@ -35,7 +35,7 @@ var maxValue = sync.OnceValue(func() int {
 	return int(min(maxBytes, cmp.Or(memory.Usable(), math.MaxInt64)/16))
 })
 
-// When a reader lists files instead of reading each. Only the speed depends on these.
+// When a fileReader lists files instead of reading each. Only the speed depends on these.
 const (
 	// minGets is the number of single reads after which a list begins.
 	minGets = 16

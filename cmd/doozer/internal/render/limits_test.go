@@ -64,28 +64,28 @@ func TestSilentLoopsStop(t *testing.T) {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		p := &execution{ctx: ctx, getenv: func(string) string {
+		ex := &execution{ctx: ctx, getenv: func(string) string {
 			cancel()
 			return ""
 		}}
-		if _, err := p.text(tmpl); !errors.Is(err, context.Canceled) {
+		if _, err := ex.text(tmpl); !errors.Is(err, context.Canceled) {
 			t.Errorf("%s: error %v after an interrupt", text, err)
 		}
 		out := &limitedBuffer{ctx: t.Context(), rounds: maxRounds - 20}
-		if err := tmpl.Funcs(p.funcs()).Execute(out, nil); !errors.Is(err, errTooManyRounds) {
+		if err := tmpl.Funcs(ex.funcs()).Execute(out, nil); !errors.Is(err, errTooManyRounds) {
 			t.Errorf("%s: error %v at the limit", text, err)
 		}
 	}
 }
 
 func TestTooManyReads(t *testing.T) {
-	p := &execution{isDependency: map[string]bool{}}
+	ex := &execution{isDependency: map[string]bool{}}
 	for i := range maxReads + 1 {
-		if err := p.addDependency(onlyGlob(fmt.Sprint("/", i%maxReads))); err != nil {
+		if err := ex.addDependency(onlyGlob(fmt.Sprint("/", i%maxReads))); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := p.addDependency(onlyGlob("/more")); !errors.Is(err, errTooManyReads) || len(p.dependencies) > 0 {
-		t.Errorf("error %v, with %d paths to watch", err, len(p.dependencies))
+	if err := ex.addDependency(onlyGlob("/more")); !errors.Is(err, errTooManyReads) || len(ex.dependencies) > 0 {
+		t.Errorf("error %v, with %d paths to watch", err, len(ex.dependencies))
 	}
 }

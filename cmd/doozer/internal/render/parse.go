@@ -16,7 +16,7 @@ const (
 )
 
 // parseTemplate parses a template, and returns warnings about likely mistakes. Each execution
-// replaces its functions with the methods of a page.
+// replaces its functions with the methods of an execution.
 func parseTemplate(name, text string) (t *template.Template, warnings []string, err error) {
 	t, err = template.New(name).Option("missingkey=error").Funcs(helpers()).Funcs((&execution{}).funcs()).Parse(text)
 	if err != nil {

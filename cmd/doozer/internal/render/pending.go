@@ -16,7 +16,7 @@ import (
 const maxInterruptions = 2
 
 // A pendingMark is the path of a file that exists from just before FILE changes until COMMAND has
-// succeeded. So a crash can cause a needless reload, but never hides a lost one. Its size is the
+// succeeded. So a crash can cause a needless reload, but never hides a missed one. Its size is the
 // number of interrupted runs of COMMAND for this text, so that counting needs no room on the disk.
 type pendingMark string
 

@@ -33,12 +33,12 @@ func execute(t testing.TB, db *client.Client, text string) (*execution, string) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := newExecution(t.Context(), db, os.Getenv)
-	result, err := p.execute(tmpl)
+	ex := newExecution(t.Context(), db, os.Getenv)
+	result, err := ex.execute(tmpl)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return p, string(result)
+	return ex, string(result)
 }
 
 // Many paths share one list and one watch, which ignores the files that the template has not read.
@@ -46,20 +46,20 @@ func TestManyGets(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		writeSites(t, n.DB, 101)
 		for _, text := range []string{fmt.Sprintf(getAll, 100), `{{$_ := ls "/sites"}}{{getOr "/sites/x/host" ""}}` + fmt.Sprintf(getAll, 100)} {
-			p, result := execute(t, n.DB, text)
-			gets := p.reader.lists["/sites/*/host"].gets
-			if watches := len(p.waits(t.Context())); result != strings.Repeat("a", 100) || gets != minGets || watches != 1 {
+			ex, result := execute(t, n.DB, text)
+			gets := ex.reader.lists["/sites/*/host"].gets
+			if watches := len(ex.waits(t.Context())); result != strings.Repeat("a", 100) || gets != minGets || watches != 1 {
 				t.Errorf("%s = %s, with %d single reads and %d watches", text, result, gets, watches)
 			}
 		}
-		p, _ := execute(t, n.DB, fmt.Sprintf(getAll, 100))
+		ex, _ := execute(t, n.DB, fmt.Sprintf(getAll, 100))
 		for _, c := range []struct {
 			path  string
 			wakes bool
 		}{{"/sites/100/host", false}, {"/sites/99/host", true}} {
 			n.Write(t, c.path, "b")
 			began := time.Now()
-			if err := p.awaitChange(time.Minute); err != nil || (time.Since(began) < time.Minute) != c.wakes {
+			if err := ex.awaitChange(time.Minute); err != nil || (time.Since(began) < time.Minute) != c.wakes {
 				t.Errorf("a change of %s: %v after %v", c.path, err, time.Since(began))
 			}
 		}
@@ -71,8 +71,8 @@ func TestWatchesOfListedPaths(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		writeSites(t, n.DB, 100)
 		check := func(gets int) {
-			p, _ := execute(t, n.DB, fmt.Sprintf(getAll, gets))
-			if watches := len(p.waits(t.Context())); watches != gets {
+			ex, _ := execute(t, n.DB, fmt.Sprintf(getAll, gets))
+			if watches := len(ex.waits(t.Context())); watches != gets {
 				t.Errorf("%d gets have %d watches, want one each", gets, watches)
 			}
 		}
@@ -86,8 +86,8 @@ func TestWatchesOfListedPaths(t *testing.T) {
 func TestFewGetsOfManyFiles(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		writeSites(t, n.DB, 2*minGets*filesPerGet)
-		if p, _ := execute(t, n.DB, fmt.Sprintf(getAll, minGets)); len(p.reader.files) > minGets*(filesPerGet+1) {
-			t.Errorf("%d files were read", len(p.reader.files))
+		if ex, _ := execute(t, n.DB, fmt.Sprintf(getAll, minGets)); len(ex.reader.files) > minGets*(filesPerGet+1) {
+			t.Errorf("%d files were read", len(ex.reader.files))
 		}
 	})
 }
@@ -126,11 +126,11 @@ func BenchmarkChange(b *testing.B) {
 		} {
 			b.Run(fmt.Sprint(c.name, "/", n), func(b *testing.B) {
 				for b.Loop() {
-					p, _ := execute(b, db, c.text)
+					ex, _ := execute(b, db, c.text)
 					if _, err := db.Set(b.Context(), "/sites/0/host", []byte("b")); err != nil {
 						b.Fatal(err)
 					}
-					if err := p.awaitChange(0); err != nil {
+					if err := ex.awaitChange(0); err != nil {
 						b.Fatal(err)
 					}
 				}

@@ -68,7 +68,7 @@ type actionSpec struct {
 	// edit returns the change that the action makes. It is nil for new and for
 	// actions that change nothing.
 	edit func(f *actionFlags, args []string) func(*ring.File) error
-	run  func(c *command, ctx context.Context, r *actionCall) error
+	run  func(c *command, ctx context.Context, call *actionCall) error
 }
 
 // actionCall is an action with its arguments.
@@ -234,20 +234,20 @@ func (c *command) completeRing(cmd *cobra.Command, args []string, typed string) 
 }
 
 // runNew creates a ring.
-func (c *command) runNew(ctx context.Context, r *actionCall) error {
+func (c *command) runNew(ctx context.Context, call *actionCall) error {
 	f := &ring.File{
-		Algo: ring.Algo(r.flags.algo), Parts: int(r.flags.parts), Points: int(r.flags.points),
-		Copies: int(r.flags.copies), Spread: r.flags.spread,
+		Algo: ring.Algo(call.flags.algo), Parts: int(call.flags.parts), Points: int(call.flags.points),
+		Copies: int(call.flags.copies), Spread: call.flags.spread,
 	}
 	if err := f.Check(); err != nil {
 		return cli.Usagef("%s", strings.TrimPrefix(err.Error(), ring.ErrBadFile.Error()+": "))
 	}
-	if err := r.firstMembers(f); err != nil {
+	if err := call.firstMembers(f); err != nil {
 		return err
 	}
 	c.Writes = true
 	return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
-		rev, err := ring.Create(ctx, db, r.name, f, client.Message(r.flags.message))
+		rev, err := ring.Create(ctx, db, call.name, f, client.Message(call.flags.message))
 		if err != nil {
 			return err
 		}
@@ -269,27 +269,27 @@ func checkChanged(before, after *ring.File) error {
 }
 
 // runEdit changes a ring.
-func (c *command) runEdit(ctx context.Context, r *actionCall) error {
-	if err := r.check(); err != nil {
+func (c *command) runEdit(ctx context.Context, call *actionCall) error {
+	if err := call.check(); err != nil {
 		return err
 	}
 	c.Writes = true
 	return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
 		var before, after *ring.File
-		rev, err := ring.Edit(ctx, db, r.name, func(f *ring.File) error {
+		rev, err := ring.Edit(ctx, db, call.name, func(f *ring.File) error {
 			before, after = f.Clone(), f
-			if err := r.action.edit(r.flags, r.args)(f); err != nil {
+			if err := call.action.edit(call.flags, call.args)(f); err != nil {
 				return err
 			}
 			return checkChanged(before, after)
-		}, client.Message(r.flags.message))
+		}, client.Message(call.flags.message))
 		if errors.Is(err, errUnchanged) {
 			return c.PrintResult(cli.Result{})
 		}
 		if err != nil {
 			return err
 		}
-		if text := r.slotNote(before, after); text != "" {
+		if text := call.slotNote(before, after); text != "" {
 			c.Warn(text)
 		}
 		return c.PrintRev(rev)

@@ -70,7 +70,7 @@ func readRing(ctx context.Context, db *client.Client, name string) (stored *ring
 
 // runList prints all rings, and warns of the broken ones.
 func (c *command) runList(ctx context.Context, db *client.Client) error {
-	rings, err := inspect.Read(ctx, db, func(m *inspect.PinnedStore) ([]inspect.Ring, error) { return m.Rings(ctx) })
+	rings, err := inspect.Read(ctx, db, func(ps *inspect.PinnedStore) ([]inspect.Ring, error) { return ps.Rings(ctx) })
 	if err != nil {
 		return err
 	}

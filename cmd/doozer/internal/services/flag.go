@@ -233,7 +233,7 @@ everything, it also warns of values that programs reject.`,
 
 // listFlags prints all flags, and warns of the values that programs reject.
 func (c *command) listFlags(ctx context.Context, db *client.Client) error {
-	list, err := inspect.Read(ctx, db, func(m *inspect.PinnedStore) ([]inspect.Flag, error) { return m.ReadableFlags(ctx) })
+	list, err := inspect.Read(ctx, db, func(ps *inspect.PinnedStore) ([]inspect.Flag, error) { return ps.ReadableFlags(ctx) })
 	if err != nil {
 		return err
 	}

@@ -358,7 +358,7 @@ func (c *command) printStats(ctx context.Context, db *client.Client) error {
 	if _, err := queue.Open(db, c.Subject); err != nil { // it checks the name
 		return asUsage(err)
 	}
-	q, err := inspect.Read(ctx, db, func(m *inspect.PinnedStore) (inspect.Queue, error) { return m.Queue(ctx, c.Subject) })
+	q, err := inspect.Read(ctx, db, func(ps *inspect.PinnedStore) (inspect.Queue, error) { return ps.Queue(ctx, c.Subject) })
 	if err != nil {
 		return err
 	}

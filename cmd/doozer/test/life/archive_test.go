@@ -87,7 +87,7 @@ func (w *world) checkArchive() {
 	}
 }
 
-// checkRestore restores a moment, which o selects, and reads it at a new node.
+// checkRestore restores a past state, which o selects, and reads it at a new node.
 func (w *world) checkRestore(m pastState, o restore.Options) {
 	o.From = w.archiveDir()
 	o.DataDir = filepath.Join(w.dir, "restored")

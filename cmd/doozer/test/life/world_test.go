@@ -166,7 +166,7 @@ func (w *world) stop() {
 	w.programs.Wait()
 }
 
-// hourly checks the book, and takes a moment and a sample.
+// hourly checks the book, and records a past state and a sample.
 func (w *world) hourly() {
 	w.every(w.hour(), func() {
 		w.audit()

@@ -17,7 +17,8 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
-// execution is one execution of the template.
+// execution is one run of the template. It provides the functions that read the store, and records
+// the files that they have read, so that render can wait for their next change.
 type execution struct {
 	ctx    context.Context
 	db     *client.Client
