@@ -90,9 +90,9 @@ func (ac *Controller) notice(addr net.Addr, info credentials.AuthInfo, token str
 		n.Address = addr.String()
 	}
 	if ac.cfg.Identify != nil && info != nil {
-		shown := ac.provenCredentials(info)
-		n.Key = shown.Key
-		n.Identity = ac.cfg.Machine.Permit(access.NewCaller(n.Address, shown, token)).Author()
+		proven := ac.provenCredentials(info)
+		n.Key = proven.Key
+		n.Identity = ac.cfg.Machine.Permit(access.NewCaller(n.Address, proven, token)).Author()
 	}
 	return n
 }
@@ -140,7 +140,7 @@ func takesGlob(call string) bool {
 	return call == "list" || call == "log" || call == "watch" || call == "rev"
 }
 
-// recordIfDenied calls Denied if err, the error of an RPC, is DENIED.
+// recordIfDenied calls RecordDenial if err, the error of an RPC, is DENIED.
 func (ac *Controller) recordIfDenied(ctx context.Context, method string, err error) {
 	if status.Code(err) != codes.PermissionDenied {
 		return

@@ -42,31 +42,31 @@ func (r registrar) RegisterService(service *grpc.ServiceDesc, impl any) {
 
 func (ac *Controller) countUnary(next grpc.MethodHandler) grpc.MethodHandler {
 	return func(srv any, ctx context.Context, receive func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
-		in, err := ac.openReceiver(ctx, receive)
+		receiver, err := ac.openReceiver(ctx, receive)
 		if err != nil {
 			return nil, err
 		}
-		defer in.close()
-		return next(srv, ctx, in.receive, intercept)
+		defer receiver.close()
+		return next(srv, ctx, receiver.receive, intercept)
 	}
 }
 
 func (ac *Controller) countStream(next grpc.StreamHandler) grpc.StreamHandler {
 	return func(srv any, stream grpc.ServerStream) error {
-		in, err := ac.openReceiver(stream.Context(), stream.RecvMsg)
+		receiver, err := ac.openReceiver(stream.Context(), stream.RecvMsg)
 		if err != nil {
 			return err
 		}
-		defer in.close()
-		if e := in.share.Reserve(quota.Streams, 1); e != nil {
+		defer receiver.close()
+		if e := receiver.share.Reserve(quota.Streams, 1); e != nil {
 			return wire.Status(e)
 		}
-		defer in.share.Release(quota.Streams, 1)
-		return next(srv, countedStream{stream, in})
+		defer receiver.share.Release(quota.Streams, 1)
+		return next(srv, countedStream{stream, receiver})
 	}
 }
 
-// countedStream is a stream that receives through an inbox.
+// countedStream is a stream that receives through a callReceiver.
 type countedStream struct {
 	grpc.ServerStream
 	receiver *callReceiver
@@ -85,8 +85,8 @@ type callReceiver struct {
 	hold quota.RequestHold
 }
 
-// openReceiver counts a call until the inbox is closed. It returns an error if the caller has
-// too many calls.
+// openReceiver counts a call until the callReceiver is closed. It returns an error if the caller
+// has too many calls.
 func (ac *Controller) openReceiver(ctx context.Context, next func(any) error) (*callReceiver, error) {
 	share := ac.ShareOf(ctx)
 	if e := share.Reserve(quota.Calls, 1); e != nil {
@@ -116,7 +116,7 @@ func (r *callReceiver) receive(m any) error {
 	if !ok {
 		return r.next(m) // a Do stream counts its requests one by one
 	}
-	var raw wire.Raw
+	var raw wire.RawMessage
 	if err := r.next(&raw); err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// Gate.Tap relies on gRPC to end the context of a call that it refuses. Older versions
+// Controller.Tap relies on gRPC to end the context of a call that it refuses. Older versions
 // kept the context until its deadline, so callers without a key could fill the memory.
 func TestRefusedCallIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -26,7 +26,7 @@ func IsWorthwhile(size, values int) bool {
 	return size >= largeMessage || size/largeValue >= max(values, 1)
 }
 
-// IsWorthwhileFor is Suits for m. It assumes a value in each element of a list.
+// IsWorthwhileFor is IsWorthwhile for m. It assumes a value in each element of a list.
 func IsWorthwhileFor(m proto.Message) bool {
 	size := proto.Size(m)
 	return size >= largeValue && IsWorthwhile(size, countElements(m.ProtoReflect(), size/largeValue))

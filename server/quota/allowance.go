@@ -16,9 +16,9 @@ func NewAllowance(beforeWait func() error) *Allowance {
 	return &Allowance{room: newBudget(AllowanceBytes, nil), beforeWait: beforeWait}
 }
 
-// NewReservation is like h.NewReservation, for a call on the connection of a.
-func (a *Allowance) NewReservation(h *Share) *Reservation {
-	r := h.NewReservation()
+// NewReservation is like sh.NewReservation, for a call on the connection of a.
+func (a *Allowance) NewReservation(sh *Share) *Reservation {
+	r := sh.NewReservation()
 	if r != nil {
 		r.allowance = a
 	}

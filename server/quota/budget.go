@@ -107,7 +107,7 @@ const (
 )
 
 // PlanInTurn calls plan when sh makes no other plan, or returns an error if that takes too long.
-// The Hold of a plan grows in steps, so several plans could use up the memory before any is
+// The RequestHold of a plan grows in steps, so several plans could use up the memory before any is
 // complete. plan must not wait for a client.
 func (sh *Share) PlanInTurn(ctx context.Context, plan func()) *doozerpb.Error {
 	ctx, cancel := context.WithTimeout(ctx, planWait)

@@ -1,8 +1,9 @@
 // Package quota (internal to doozer) bounds the resources that clients can use on a node.
 //
 // Limits has the bounds for all clients together. Shares tracks the usage of each identity, and
-// applies the rate limits of the access rules. A Share is one identity's part of each limit,
-// usually half, so that it can't use up a resource. DESIGN.md lists what clients see at each limit.
+// applies the rate limits of the access rules. An identity is a named client. A Share is one
+// identity's part of each limit, usually half, so that it can't use up a resource. DESIGN.md lists
+// what clients see at each limit.
 //
 // # Refuse or wait
 //
@@ -30,7 +31,7 @@
 //	steps   the commit of its write
 //	turn    nothing
 //
-// So a call waits for room only with empty hands:
+// So a call waits for room only while it holds neither room nor a turn:
 //
 //	waits(room)  =>  no room and no turn
 //

@@ -23,7 +23,7 @@ const (
 // heapTracker tracks the requests of all identities that will need room in the heap.
 type heapTracker struct {
 	room    func() int64 // memory.Room, except in tests
-	held    atomic.Int64 // bytes of all Holds
+	held    atomic.Int64 // bytes of all RequestHolds
 	pending atomic.Int64 // bytes of the large pending writes
 }
 

@@ -8,9 +8,9 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/transfer"
 )
 
-// WriteJSON calls write, which converts the message of r to JSON and writes it to client. It
-// guards client meanwhile, and empties r. A large message is converted in turns, as for InTurn.
-// client may be nil.
+// WriteJSON calls write, which converts the message of r to JSON and writes it to client. It aborts
+// client if that stalls meanwhile (see AbortIfStalled), and empties r. A large message is converted
+// in turns, as for InTurn. client may be nil.
 func (r *Reservation) WriteJSON(client *transfer.Response, write func() error) error {
 	defer r.Release()
 	if r.Empty() || client == nil {

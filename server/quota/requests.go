@@ -36,20 +36,20 @@ func (sh *Share) requestLimit() int {
 }
 
 // RequestHold is the part of Limits.RequestBytes that a call has for the requests that it has
-// received. The zero Hold has no limit. Only one goroutine at a time may use a Hold.
+// received. The zero RequestHold has no limit. Only one goroutine at a time may use a RequestHold.
 type RequestHold struct {
 	share *Share
 	bytes int // beyond SmallRequest
 }
 
-// NewRequestHold returns a Hold without bytes.
+// NewRequestHold returns a RequestHold without bytes.
 func (sh *Share) NewRequestHold() RequestHold { return RequestHold{share: sh} }
 
 // Resize sets the size of h to n bytes. It returns an error, and changes nothing, if h would
 // grow while requests use three quarters of their limit. The last quarter is for messages that
 // are still arriving, which can only be refused by closing their connection.
 //
-// A Hold counts with at most half of the limit. So the largest request fits on any node, but
+// A RequestHold counts with at most half of the limit. So the largest request fits on any node, but
 // not twice.
 func (h *RequestHold) Resize(n int) *doozerpb.Error {
 	if h.share == nil {
@@ -73,7 +73,7 @@ func (h *RequestHold) Resize(n int) *doozerpb.Error {
 	return nil
 }
 
-// Max returns the most bytes with which h counts. It must not be the zero Hold.
+// Max returns the most bytes with which h counts. It must not be the zero RequestHold.
 func (h *RequestHold) Max() int { return h.share.requestLimit() / 2 }
 
 // Release returns all bytes of h.

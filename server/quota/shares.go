@@ -51,8 +51,8 @@ type Shares struct {
 
 // Share is the usage of one identity, or of the whole node.
 //
-// Reserve, CheckWrite, ReserveWatch, InTurn, NewRequestHold and NewReservation accept a nil Share, which
-// has no limits. So do the methods that release their results.
+// Reserve, CheckWrite, ReserveWatch, InTurn, NewRequestHold and NewReservation accept a nil Share,
+// which has no limits. So do the methods that release their results.
 type Share struct {
 	all           *Shares
 	node          *Share // nil for the share of the node
@@ -103,11 +103,11 @@ func (s *Shares) Of(permit access.Permit) *Share {
 	if who == "" {
 		return s.node
 	}
-	h, ok := s.byIdentity.Load(who)
+	sh, ok := s.byIdentity.Load(who)
 	if !ok {
-		h, _ = s.byIdentity.LoadOrStore(who, s.newShare(who))
+		sh, _ = s.byIdentity.LoadOrStore(who, s.newShare(who))
 	}
-	return h.(*Share)
+	return sh.(*Share)
 }
 
 // Reserve adds n to sh's usage of t, or returns an error if that exceeds the share or the

@@ -13,10 +13,10 @@ import (
 
 // codec is grpc's protobuf codec with two more types:
 //
-//   - Encoded is a message that is already encoded. Do encodes its responses
+//   - EncodedMessage is a message that is already encoded. Do encodes its responses
 //     directly from the store's events, and all watches that send an event share
 //     the encoded bytes.
-//   - Raw is a received message that stays encoded, so that it can be measured. The
+//   - RawMessage is a received message that stays encoded, so that it can be measured. The
 //     requests of a DoRequest are decoded one at a time, so a message with millions of
 //     empty requests needs no more memory than its own bytes.
 type codec struct{ encoding.CodecV2 }
@@ -29,9 +29,6 @@ type EncodedMessage struct{ Parts mem.BufferSlice }
 
 // RawMessage holds the bytes of a received message until Free is called.
 type RawMessage struct{ buf mem.Buffer }
-
-// Raw is the name of RawMessage for messages of other types.
-type Raw = RawMessage
 
 // Bytes returns the message. The result is invalid after Free.
 func (m *RawMessage) Bytes() []byte { return m.buf.ReadOnlyData() }
@@ -57,7 +54,7 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 }
 
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
-	b, ok := v.(*Raw)
+	b, ok := v.(*RawMessage)
 	if !ok {
 		return c.CodecV2.Unmarshal(data, v)
 	}

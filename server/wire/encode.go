@@ -221,7 +221,7 @@ type Response struct {
 	Msg   proto.Message // all others, without a header; nil for an empty message
 }
 
-// EncodedSize returns about as many bytes as AppendResponse appends for a.
+// EncodedSize returns about as many bytes as AppendResponse appends for res.
 func (res *Response) EncodedSize() int {
 	switch {
 	case res.Err != nil:
@@ -236,27 +236,27 @@ func (res *Response) EncodedSize() int {
 	return 0
 }
 
-// AppendResponse appends a, encoded as a `responses` field of a DoResponse.
-func AppendResponse(b []byte, a *Response) []byte {
-	num := protowire.Number(a.Verb) + firstOp
+// AppendResponse appends res, encoded as a `responses` field of a DoResponse.
+func AppendResponse(b []byte, res *Response) []byte {
+	num := protowire.Number(res.Verb) + firstOp
 	// begin appends the start of a Response whose result has n bytes.
 	begin := func(n int) []byte {
-		return AppendUint(AppendLen(b, fieldDoResponses, UintSize(a.Tag)+1+protowire.SizeBytes(n)), fieldTag, a.Tag)
+		return AppendUint(AppendLen(b, fieldDoResponses, UintSize(res.Tag)+1+protowire.SizeBytes(n)), fieldTag, res.Tag)
 	}
-	n := a.EncodedSize()
+	n := res.EncodedSize()
 	switch {
-	case a.Err != nil:
-		return appendMessage(begin(n), fieldError, a.Err, n)
-	case a.Event != nil:
+	case res.Err != nil:
+		return appendMessage(begin(n), fieldError, res.Err, n)
+	case res.Event != nil:
 		n = BytesSize(n)
-		return appendFile(AppendLen(begin(n), num, n), fieldGetFile, a.Event, true)
-	case a.Page != nil:
-		return a.Page.appendTo(AppendLen(begin(n), num, n))
-	case a.Msg != nil:
-		return appendMessage(begin(n), num, a.Msg, n)
+		return appendFile(AppendLen(begin(n), num, n), fieldGetFile, res.Event, true)
+	case res.Page != nil:
+		return res.Page.appendTo(AppendLen(begin(n), num, n))
+	case res.Msg != nil:
+		return appendMessage(begin(n), num, res.Msg, n)
 	default:
-		n = UintSize(uint64(a.Rev))
-		return AppendUint(AppendLen(begin(n), num, n), fieldResultRev, uint64(a.Rev))
+		n = UintSize(uint64(res.Rev))
+		return AppendUint(AppendLen(begin(n), num, n), fieldResultRev, uint64(res.Rev))
 	}
 }
 

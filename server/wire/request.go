@@ -112,7 +112,7 @@ func PeekRequest(b []byte, r *Request) (rest []byte, ok bool, err error) {
 }
 
 // decode decodes a Request. If it has several operations, the last one wins, as in
-// protobuf. If it has none, r.Verb remains Verbs, which is no valid verb.
+// protobuf. If it has none, r.Verb remains VerbCount, which is no valid verb.
 func (r *Request) decode(b []byte) error {
 	return frame.EachField(b, func(f frame.Field) error {
 		switch {

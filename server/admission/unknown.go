@@ -34,15 +34,16 @@ type countedConn struct {
 	net.Conn
 	link    transfer.Link
 	onClose func()
-	// callerKnown is set once the caller has proved its identity. Until then, left is the
-	// number of bytes that it can send before the messages of all accepted calls
-	// are complete. incomplete is the number of these calls.
-	callerKnown      atomic.Bool
+	// callerKnown is set once the caller has proved its identity.
+	callerKnown atomic.Bool
+	// unknownBytesLeft is the number of bytes that a caller who is not known can send before the
+	// messages of all accepted calls are complete.
 	unknownBytesLeft atomic.Int64
-	incomplete       atomic.Int64
-	unsent           unsentResponses
-	allowance        *quota.Allowance
-	partial          partialRequests
+	// incomplete is the number of these calls.
+	incomplete atomic.Int64
+	unsent     unsentResponses
+	allowance  *quota.Allowance
+	partial    partialRequests
 }
 
 // newCountedConn wraps conn. caller is the share of its caller, or nil if that is unknown.

@@ -25,7 +25,7 @@ import (
 	"github.com/doozer-store/doozer/server/wire"
 )
 
-// Config configures a Gate.
+// Config configures a Controller.
 type Config struct {
 	Machine *state.Machine
 	// Identify returns what a connection proved about its caller. The access rules
@@ -57,24 +57,24 @@ type Controller struct {
 	otherPortMethods map[string]callerClass
 }
 
-// New returns a Gate.
+// New returns a Controller.
 func New(c Config) *Controller {
 	return &Controller{cfg: c, handshakes: make(chan struct{}, c.Limits.Handshakes), started: time.Now(), isBehind: processorsBehind}
 }
 
-// ForOtherPort returns a Gate for a gRPC port with another protocol. Its callers use the same
-// shares. All callers may call the open methods, and known callers all others.
-func (ac *Controller) ForOtherPort(open ...string) *Controller {
-	guest := New(ac.cfg)
-	guest.otherPortMethods = map[string]callerClass{}
-	for _, method := range open {
-		guest.otherPortMethods[method] = anybody
+// ForOtherPort returns a Controller for a gRPC port with another protocol. Its callers use the same
+// shares. All callers may call the public methods, and known callers all others.
+func (ac *Controller) ForOtherPort(public ...string) *Controller {
+	other := New(ac.cfg)
+	other.otherPortMethods = map[string]callerClass{}
+	for _, method := range public {
+		other.otherPortMethods[method] = anybody
 	}
-	return guest
+	return other
 }
 
 // Exempt exempts methods from the rate limits of access rules. ac must be the result of
-// Guest, and not yet in use.
+// ForOtherPort, and not yet in use.
 func (ac *Controller) Exempt(methods ...string) {
 	for _, method := range methods {
 		ac.otherPortMethods[method] = max(ac.otherPortMethods[method], knownCallersNoLimit)
@@ -94,6 +94,7 @@ func (ac *Controller) Credentials(c credentials.TransportCredentials) credential
 	return handshaker{c, ac}
 }
 
+// handshaker wraps transport credentials, to count and audit the connections.
 type handshaker struct {
 	credentials.TransportCredentials
 	*Controller
@@ -138,17 +139,17 @@ func (hs handshaker) admitConn(raw net.Conn) (net.Conn, credentials.AuthInfo, er
 		hs.conns.Add(-1)
 		return nil, nil, err
 	}
-	h, known := hs.shareOf(raw, info)
-	if e := h.Reserve(quota.Conns, 1); e != nil {
+	share, known := hs.shareOf(raw, info)
+	if e := share.Reserve(quota.Conns, 1); e != nil {
 		hs.conns.Add(-1)
 		return nil, nil, errors.New(e.Message)
 	}
-	caller := h
+	caller := share
 	if !known {
 		caller = nil
 	}
 	counted := newCountedConn(conn, caller, sync.OnceFunc(func() {
-		h.Release(quota.Conns, 1)
+		share.Release(quota.Conns, 1)
 		hs.conns.Add(-1)
 	}))
 	counted.link = transfer.LinkOf(raw)
@@ -168,7 +169,7 @@ func (hs handshaker) rejectFull(raw net.Conn, what string) error {
 
 // shareOf returns the share that a connection counts against, and whether its
 // caller is known.
-func (hs handshaker) shareOf(raw net.Conn, info credentials.AuthInfo) (h *quota.Share, known bool) {
+func (hs handshaker) shareOf(raw net.Conn, info credentials.AuthInfo) (share *quota.Share, known bool) {
 	permit := hs.cfg.Machine.Permit(access.NewCaller(raw.RemoteAddr().String(), hs.cfg.Identify(info), ""))
 	if permit.CheckKnown() != nil {
 		return hs.cfg.Shares.Unidentified, false

@@ -38,19 +38,19 @@ func TestFrames(t *testing.T) {
 func TestStaleBytesCloseTheirConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 1 << 20
-		g, _, _ := newTestController(t, quota.Limits{RequestBytes: 5 * size}, nil)
+		ac, _, _ := newTestController(t, quota.Limits{RequestBytes: 5 * size}, nil)
 		var closed atomic.Int64
 		send := func() *partialRequests {
-			u := &partialRequests{share: g.cfg.Shares.Unidentified}
-			u.closeConn = func() {
+			pr := &partialRequests{share: ac.cfg.Shares.Unidentified}
+			pr.closeConn = func() {
 				closed.Add(1)
-				u.close()
+				pr.close()
 			}
-			t.Cleanup(u.close)
-			if err := u.read(dataFrame(size)); err != nil {
+			t.Cleanup(pr.close)
+			if err := pr.read(dataFrame(size)); err != nil {
 				t.Fatal(err)
 			}
-			return u
+			return pr
 		}
 		send()
 		send().received(size)
@@ -61,7 +61,7 @@ func TestStaleBytesCloseTheirConnection(t *testing.T) {
 		send()
 		send()
 		synctest.Sleep(staleAfter / 2)
-		if closed.Load() != 1 || g.cfg.Shares.Unidentified.RequestsScarce() {
+		if closed.Load() != 1 || ac.cfg.Shares.Unidentified.RequestsScarce() {
 			t.Errorf("%d connections were closed, want only the stale one", closed.Load())
 		}
 	})
@@ -70,15 +70,15 @@ func TestStaleBytesCloseTheirConnection(t *testing.T) {
 func TestReceivedBytesAreNotStale(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 1 << 20
-		g, _, _ := newTestController(t, quota.Limits{RequestBytes: 5 * size}, nil)
-		u := &partialRequests{share: g.cfg.Shares.Unidentified}
-		u.closeConn = func() { t.Error("a connection without unfinished messages was closed") }
-		defer u.close()
-		if err := u.read(dataFrame(size)); err != nil {
+		ac, _, _ := newTestController(t, quota.Limits{RequestBytes: 5 * size}, nil)
+		pr := &partialRequests{share: ac.cfg.Shares.Unidentified}
+		pr.closeConn = func() { t.Error("a connection without unfinished messages was closed") }
+		defer pr.close()
+		if err := pr.read(dataFrame(size)); err != nil {
 			t.Fatal(err)
 		}
-		u.received(size)
-		u.share.AddRequestBytes(4 * size) // other connections make memory scarce
+		pr.received(size)
+		pr.share.AddRequestBytes(4 * size) // other connections make memory scarce
 		synctest.Sleep(staleAfter + time.Second)
 	})
 }

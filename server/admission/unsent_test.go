@@ -21,9 +21,9 @@ import (
 func TestSlowReaderIsNotStalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 1 << 20
-		g, _, _ := newTestController(t, quota.Limits{ResponseBytes: size}, nil)
-		stall := g.cfg.Limits.ResponseStall
-		share := g.cfg.Shares.Unidentified
+		ac, _, _ := newTestController(t, quota.Limits{ResponseBytes: size}, nil)
+		stall := ac.cfg.Limits.ResponseStall
+		share := ac.cfg.Shares.Unidentified
 		room := share.NewReservation()
 		if err := room.Await(t.Context(), size); err != nil {
 			t.Fatal(err)
@@ -35,7 +35,7 @@ func TestSlowReaderIsNotStalled(t *testing.T) {
 		conn := &countedConn{Conn: raw, onClose: func() { closed.Store(true) }}
 		data := make([]byte, size)
 		rand.Read(data)
-		m, err := g.encode(conn, new(progressPool), room, &wire.EncodedMessage{Parts: mem.BufferSlice{mem.SliceBuffer(data)}})
+		m, err := ac.encode(conn, new(progressPool), room, &wire.EncodedMessage{Parts: mem.BufferSlice{mem.SliceBuffer(data)}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -61,8 +61,8 @@ func TestSlowReaderIsNotStalled(t *testing.T) {
 
 func TestResponseReturnsItsRoom(t *testing.T) {
 	const size = pieceBytes + 1 // grpc ignores the pool of a piece as small as the last one
-	g, ctx := unknownCaller(t, quota.Limits{ResponseBytes: size})
-	room := g.NewReservation(ctx)
+	ac, ctx := unknownCaller(t, quota.Limits{ResponseBytes: size})
+	room := ac.NewReservation(ctx)
 	reserve := func(when string) {
 		t.Helper()
 		if !room.Try(size) {
@@ -71,7 +71,7 @@ func TestResponseReturnsItsRoom(t *testing.T) {
 	}
 	encode := func() mem.BufferSlice {
 		t.Helper()
-		m, err := g.encode(connOf(ctx), new(progressPool), room, &wire.EncodedMessage{Parts: mem.BufferSlice{make(mem.SliceBuffer, size)}})
+		m, err := ac.encode(connOf(ctx), new(progressPool), room, &wire.EncodedMessage{Parts: mem.BufferSlice{make(mem.SliceBuffer, size)}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -87,8 +87,8 @@ func TestResponseReturnsItsRoom(t *testing.T) {
 
 func TestAnyResponseOfAnotherPortCounts(t *testing.T) {
 	const size = 1 << 20
-	g, ctx := unknownCaller(t, quota.Limits{ResponseBytes: size})
-	_, err := g.ForOtherPort().limitUnary(ctx, nil, func(ctx context.Context, _ any) (any, error) {
+	ac, ctx := unknownCaller(t, quota.Limits{ResponseBytes: size})
+	_, err := ac.ForOtherPort().limitUnary(ctx, nil, func(ctx context.Context, _ any) (any, error) {
 		if quota.ReservationOf(ctx) == nil {
 			t.Error("the handler has no reservation")
 		}
@@ -97,16 +97,16 @@ func TestAnyResponseOfAnotherPortCounts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if g.NewReservation(ctx).Try(size) {
+	if ac.NewReservation(ctx).Try(size) {
 		t.Error("the unread response holds no room")
 	}
 }
 
 func TestCallsShareTheAllowanceOfTheirConnection(t *testing.T) {
 	const size = 1 << 20
-	g, ctx := unknownCaller(t, quota.Limits{ResponseBytes: size})
-	g.NewReservation(ctx).Try(2 * size)
-	if !g.NewReservation(ctx).Try(quota.AllowanceBytes) || g.NewReservation(ctx).Try(quota.SmallResponse) {
+	ac, ctx := unknownCaller(t, quota.Limits{ResponseBytes: size})
+	ac.NewReservation(ctx).Try(2 * size)
+	if !ac.NewReservation(ctx).Try(quota.AllowanceBytes) || ac.NewReservation(ctx).Try(quota.SmallResponse) {
 		t.Error("a connection must have one allowance")
 	}
 }

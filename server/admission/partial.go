@@ -29,7 +29,8 @@ const (
 	// smallRequests is the number of bytes that a connection can always have in
 	// unfinished messages. So heartbeats don't suffer from other programs' writes.
 	smallRequests = 64 << 10
-	// staleAfter is that long time. A value of 1 MiB takes 9 s at 1 Mbit/s.
+	// staleAfter is the time after which a connection counts as having held much for long. A value
+	// of 1 MiB takes 9 s at 1 Mbit/s.
 	staleAfter = 15 * time.Second
 )
 
@@ -80,12 +81,12 @@ type partialRequests struct {
 
 var errPartialRequests = errors.New("server: the unfinished messages of an identity exceed its limit")
 
-// countAgainst makes further bytes count against h, unless pr already has a share.
-func (pr *partialRequests) countAgainst(h *quota.Share) {
+// countAgainst makes further bytes count against share, unless pr already has a share.
+func (pr *partialRequests) countAgainst(share *quota.Share) {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
 	if pr.share == nil {
-		pr.share = h
+		pr.share = share
 	}
 }
 

@@ -18,15 +18,15 @@ import (
 // grpc keeps a response in memory until the client's flow control lets it send all of
 // it. A client that doesn't read could fill the node's memory with the responses to a
 // few thousand requests. Large responses therefore wait, before they are encoded, until
-// they fit into Limits.ResponseBytes. quota.Reservation.Guard closes the connection of a
+// they fit into Limits.ResponseBytes. quota.Reservation.AbortIfStalled closes the connection of a
 // client that blocks others.
 
 // pieceBytes is the size of the pieces into which a response is cut. A client on a slow
 // link shows progress by reading one.
 const pieceBytes = 32 << 10
 
-// progressPool is the buffer pool of the pieces of one call's responses. It records when grpc
-// has last sent a piece.
+// progressPool poses as a buffer pool, to learn when grpc has sent a piece of a call's responses:
+// grpc then returns the piece to its pool.
 type progressPool struct {
 	mu   sync.Mutex // guards last
 	last time.Time
@@ -50,14 +50,15 @@ type unsentResponses struct {
 	pending map[*unsentResponse]struct{}
 }
 
-// unsentResponse is the buffer pool of the last piece of a response. grpc calls Put after
-// sending or dropping the response, but not always if the connection breaks.
+// unsentResponse is a response that grpc has not sent completely. It poses as the buffer pool of
+// its last piece. grpc calls Put after sending or dropping the response, but not always if the
+// connection breaks.
 type unsentResponse struct {
 	conn           *countedConn
 	room           *quota.Reservation
 	progress       *progressPool
 	parts          mem.BufferSlice // the buffers that the pieces refer to
-	stopStallCheck func()          // set under unread.mu
+	stopStallCheck func()          // set under unsentResponses.mu
 }
 
 // Stalled implements quota.ResponseReader.
@@ -120,7 +121,7 @@ func (u *unsentResponses) close() {
 
 // encode encodes m. It moves the bytes that room has reserved for m to the result,
 // until grpc has sent it. If room is empty, encode returns m.
-func (ac *Controller) encode(conn *countedConn, call *progressPool, room *quota.Reservation, m any) (any, error) {
+func (ac *Controller) encode(conn *countedConn, progress *progressPool, room *quota.Reservation, m any) (any, error) {
 	if room.Empty() {
 		return m, nil
 	}
@@ -129,7 +130,7 @@ func (ac *Controller) encode(conn *countedConn, call *progressPool, room *quota.
 		room.Release()
 		return m, err
 	}
-	r := &unsentResponse{conn: conn, progress: call, room: room.Detach(parts.Len()), parts: parts}
+	r := &unsentResponse{conn: conn, progress: progress, room: room.Detach(parts.Len()), parts: parts}
 	encoded := &wire.EncodedMessage{Parts: r.pieces()} // first, because that time is not the client's
 	conn.unsent.add(r)
 	return encoded, nil

@@ -27,9 +27,9 @@ func TestDrainingConnectionIsNotStalled(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer raw.Close()
-	g, _, _ := newTestController(t, quota.Limits{}, nil)
-	g.cfg.Identify = nil // a cluster without keys
-	conn, _, err := g.Credentials(nil).ServerHandshake(raw)
+	ac, _, _ := newTestController(t, quota.Limits{}, nil)
+	ac.cfg.Identify = nil // a cluster without keys
+	conn, _, err := ac.Credentials(nil).ServerHandshake(raw)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,9 +19,9 @@ import (
 type callerClass uint8
 
 const (
-	nobody              callerClass = iota // nobody: the method is missing in entries
+	nobody              callerClass = iota // nobody: the method is missing in allowedCallers
 	knownCallers                           // callers with an access rule, and the admins that the node's configuration names
-	knownCallersNoLimit                    // like known, but exempt from the rate limit, because clients connect with it
+	knownCallersNoLimit                    // like knownCallers, but exempt from the rate limit, because clients connect with it
 	admins                                 // admins; in a cluster without keys, all callers
 	joiners                                // admins, and nodes that are not members
 	knownOrJoiners                         // known callers, and nodes that are not members

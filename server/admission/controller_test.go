@@ -28,14 +28,14 @@ import (
 	"github.com/doozer-store/doozer/server/state"
 )
 
-// newTestController returns a Gate of a cluster with keys, a function that connects as the
+// newTestController returns a Controller of a cluster with keys, a function that connects as the
 // founder who, or with an unknown key if who is "", and the number of rejections by
 // reason.
 func newTestController(
 	t *testing.T,
 	limits quota.Limits,
 	creds credentials.TransportCredentials,
-) (g *Controller, connect func(who string) (net.Conn, error), refused map[string]int) {
+) (ac *Controller, connect func(who string) (net.Conn, error), refused map[string]int) {
 	db, err := checkpoint.Open(filepath.Join(t.TempDir(), "state.db"), checkpoint.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -50,15 +50,15 @@ func newTestController(
 	count := func(why string) { mu.Lock(); defer mu.Unlock(); refused[why]++ }
 	recorder := audit.New(count, nil, slog.New(slog.DiscardHandler), time.Now)
 	limits = limits.OrDefault()
-	var shown atomic.Pointer[access.ProvenCredentials]
-	g = New(Config{
+	var proven atomic.Pointer[access.ProvenCredentials]
+	ac = New(Config{
 		Machine: m, Limits: &limits, Audit: recorder, Serving: t.Context(),
-		Identify: func(credentials.AuthInfo) access.ProvenCredentials { return *shown.Load() },
+		Identify: func(credentials.AuthInfo) access.ProvenCredentials { return *proven.Load() },
 		Shares:   quota.NewShares(&limits, func() int64 { return 0 }, recorder),
 	})
-	port := g.Credentials(creds)
-	return g, func(who string) (net.Conn, error) {
-		shown.Store(&access.ProvenCredentials{Founder: who, Key: "k"})
+	port := ac.Credentials(creds)
+	return ac, func(who string) (net.Conn, error) {
+		proven.Store(&access.ProvenCredentials{Founder: who, Key: "k"})
 		c, other := net.Pipe()
 		t.Cleanup(func() { _ = other.Close() })
 		conn, _, err := port.ServerHandshake(c)
@@ -66,10 +66,10 @@ func newTestController(
 	}, refused
 }
 
-// TestGateConns: the port accepts Limits.Conns connections, and one identity can
+// TestConnLimits: the port accepts Limits.Conns connections, and one identity can
 // use half of them.
-func TestGateConns(t *testing.T) {
-	g, connect, refused := newTestController(t, quota.Limits{Conns: 4}, insecure.NewCredentials())
+func TestConnLimits(t *testing.T) {
+	ac, connect, refused := newTestController(t, quota.Limits{Conns: 4}, insecure.NewCredentials())
 	var first net.Conn
 	for i, c := range []struct {
 		who string
@@ -88,7 +88,7 @@ func TestGateConns(t *testing.T) {
 	if _, err := connect("x"); err != nil {
 		t.Errorf("after closing another connection: %v", err)
 	}
-	if n := g.conns.Load(); n != 4 {
+	if n := ac.conns.Load(); n != 4 {
 		t.Errorf("%d connections counted", n)
 	}
 	if refused[audit.Share] != 1 || refused[audit.Conns] != 1 {
@@ -109,13 +109,13 @@ func (s slowCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.Au
 	return s.TransportCredentials.ServerHandshake(raw)
 }
 
-// TestGateHandshakes: a connection above Limits.Handshakes waits, but not longer
+// TestHandshakeLimit: a connection above Limits.Handshakes waits, but not longer
 // than HandshakeTimeout.
-func TestGateHandshakes(t *testing.T) { synctest.Test(t, testGateHandshakes) }
+func TestHandshakeLimit(t *testing.T) { synctest.Test(t, testHandshakeLimit) }
 
-func testGateHandshakes(t *testing.T) {
+func testHandshakeLimit(t *testing.T) {
 	creds := slowCredentials{insecure.NewCredentials(), make(chan struct{}, 2), make(chan struct{})}
-	g, connect, _ := newTestController(t, quota.Limits{Handshakes: 1, HandshakeTimeout: 20 * time.Millisecond}, creds)
+	ac, connect, _ := newTestController(t, quota.Limits{Handshakes: 1, HandshakeTimeout: 20 * time.Millisecond}, creds)
 	done := make(chan error, 1)
 	go func() { _, err := connect("x"); done <- err }()
 	<-creds.begun
@@ -129,7 +129,7 @@ func testGateHandshakes(t *testing.T) {
 	if _, err := connect("x"); err != nil {
 		t.Errorf("after the other handshake: %v", err)
 	}
-	if n := g.conns.Load(); n != 2 {
+	if n := ac.conns.Load(); n != 2 {
 		t.Errorf("%d connections counted", n)
 	}
 }
@@ -170,18 +170,18 @@ func TestToken(t *testing.T) {
 // opens many streams, and the caller can wait.
 func TestShed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g, _, _ := newTestController(t, quota.Limits{}, nil)
+		ac, _, _ := newTestController(t, quota.Limits{}, nil)
 		who := "x"
 		behind := false
-		g.cfg.Identify = func(credentials.AuthInfo) access.ProvenCredentials { return access.ProvenCredentials{Founder: who} }
-		g.isBehind = func() bool { return behind }
+		ac.cfg.Identify = func(credentials.AuthInfo) access.ProvenCredentials { return access.ProvenCredentials{Founder: who} }
+		ac.isBehind = func() bool { return behind }
 		older := peer.NewContext(t.Context(), &peer.Peer{})
 		waiting := metadata.NewIncomingContext(older, metadata.Pairs(doozerpb.CanWaitHeader, "1"))
 		admits := func(what string, ctx context.Context, want int) {
 			t.Helper()
 			admitted := 0
 			for range 2 * shedRate {
-				if e := g.Shed(ctx); e == nil {
+				if e := ac.Shed(ctx); e == nil {
 					admitted++
 				} else if e.Code != doozerpb.Code_OVERLOADED || e.RetryMs != 500 {
 					t.Fatalf("%s: %v", what, e)
