@@ -96,7 +96,7 @@ func TestOnlyThePastRemains(t *testing.T) {
 	}
 }
 
-func TestPastIsMissing(t *testing.T) {
+func TestRunRecordsAreMissing(t *testing.T) {
 	dir, id := usedDir(t)
 	remove(t, dir, pastFile)
 	if err := checkComplete(dir, id); !errors.Is(err, ErrDamaged) {

@@ -15,7 +15,6 @@ import (
 
 	"github.com/doozer-store/doozer/internal/sys/wholefile"
 	"github.com/doozer-store/doozer/server/address"
-	"github.com/doozer-store/doozer/server/nodefiles"
 )
 
 // CheckPath returns an error if the value of a flag was mangled by a shell or a
@@ -41,12 +40,13 @@ func FlagError(err error) error {
 	return fmt.Errorf("--data-dir: %w", err)
 }
 
+// The names in a data directory. The package comment describes them.
 const (
 	IdentityFile = "identity.json"
 	peersFile    = "peers.json"
 	pastFile     = "past.json"
 	rosterFile   = "nodes.json"
-	joinFile     = nodefiles.Join
+	JoinFile     = "join.json" // the only file that a node writes while it waits to join
 	spareFile    = "spare.json"
 	LockFile     = "LOCK"
 	LogDir       = "log"
@@ -97,8 +97,8 @@ func encodeJSON(v any) ([]byte, error) {
 func LockStopped(dir string) (*Identity, *os.File, error) {
 	id, err := readIdentity(dir)
 	if errors.Is(err, fs.ErrNotExist) || IsDamage(err) {
-		if s, spareErr := readRejoinInfo(dir); spareErr == nil {
-			id, err = s.Identity, nil
+		if info, infoErr := readRejoinInfo(dir); infoErr == nil {
+			id, err = info.Identity, nil
 		}
 	}
 	if errors.Is(err, fs.ErrNotExist) && !exists(dir, StateFile) {
@@ -132,18 +132,18 @@ func Reopen(dir string) error {
 		return err
 	}
 	defer lock.Close()
-	p := &RunTracker{dir: dir}
+	t := &RunTracker{dir: dir}
 	data, err := os.ReadFile(filepath.Join(dir, pastFile))
 	if err == nil {
-		err = p.records.decode(data)
+		err = t.records.decode(data)
 	}
 	if err != nil {
 		return err
 	}
-	if p.records.Superseded == "" {
+	if t.records.Superseded == "" {
 		return fmt.Errorf("data directory %s has not been replaced by a restore or recovery: start the node as usual", dir)
 	}
-	return p.Update(func(f *RunRecords) { f.Superseded = "" })
+	return t.Update(func(r *RunRecords) { r.Superseded = "" })
 }
 
 // DropUnfounded empties the directory of a first member whose cluster was never
@@ -151,7 +151,7 @@ func Reopen(dir string) error {
 // as before, without --join. It contains no vote and no log entries. past.json,
 // which proves that, is removed last.
 func DropUnfounded(dir string, log *slog.Logger) error {
-	if p, err := OpenRunTracker(dir); err != nil || !p.fileExists || p.records.Founded {
+	if t, err := OpenRunTracker(dir); err != nil || !t.fileExists || t.records.Founded {
 		return nil // the next OpenRunTracker reports any error
 	}
 	log.Info("removing the files of a cluster that was never founded, to join a running one", "dir", dir)

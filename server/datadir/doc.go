@@ -3,11 +3,11 @@
 //
 //	LOCK           locked (flock) by the process that uses the directory
 //	identity.json  the node that owns the directory; see Identity
-//	peers.json     the incarnation of each peer at first contact; see Book
+//	peers.json     the incarnation of each peer at first contact; see PeerIncarnations
 //	nodes.json     names and peer addresses of the other nodes; see Roster
 //	join.json      the incarnation of a joining node, until it has an identity
-//	past.json      the runs of this directory and of the peers; see Past
-//	spare.json     a copy of the identity, and the peers' client addresses; see Spare
+//	past.json      the runs of this directory and of the peers; see RunTracker
+//	spare.json     a copy of the identity, and the peers' client addresses; see RejoinInfo
 //	rejoin/        the files of the next node, during a rejoin
 //	damaged-*/     the files of an earlier node, after a rejoin
 //	log/           the Raft log, package consensus/wal

@@ -287,7 +287,7 @@ func newIdentity(c Flags) (*Identity, error) {
 // while it joins continues as the same node.
 func JoinIncarnation(dir, name string) ([]byte, error) {
 	var is struct{ Name, Incarnation string }
-	data, err := os.ReadFile(filepath.Join(dir, joinFile))
+	data, err := os.ReadFile(filepath.Join(dir, JoinFile))
 	if err == nil && decodeJSON(data, &is) == nil && is.Name == name && isIncarnation(is.Incarnation) {
 		return hex.DecodeString(is.Incarnation)
 	}
@@ -295,5 +295,5 @@ func JoinIncarnation(dir, name string) ([]byte, error) {
 	_, _ = rand.Read(id) // never fails
 	is.Name = name
 	is.Incarnation = hex.EncodeToString(id)
-	return id, writeJSON(dir, joinFile, is)
+	return id, writeJSON(dir, JoinFile, is)
 }

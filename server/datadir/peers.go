@@ -20,13 +20,13 @@ import (
 // KnownPeer is an entry of the roster. It is stored in nodes.json.
 type KnownPeer struct {
 	Name string
-	// Given is the peer address in --cluster. Said is the address that the node
-	// reported for itself while Given was in use. The two can differ even if the
-	// node has not moved, because Given may lead through a forwarded port. Now is
-	// the address that the node reports now.
+	// Given is the peer address in --cluster.
 	Given string `json:",omitempty"`
-	Said  string `json:",omitempty"`
-	Now   string `json:",omitempty"`
+	// Said is the address that the node reported for itself while Given was in use. The two can
+	// differ even if the node has not moved, because Given may lead through a forwarded port.
+	Said string `json:",omitempty"`
+	// Now is the address that the node reports now.
+	Now string `json:",omitempty"`
 	// Listed is the latest address from /ctl. After a move, it is outdated until
 	// the node has been able to update /ctl.
 	Listed string `json:",omitempty"`
@@ -218,7 +218,8 @@ type PeerIncarnations struct {
 	known map[uint64]string // hex
 }
 
-// OpenPeerIncarnations reads the book in a data directory. It is empty if the file is missing.
+// OpenPeerIncarnations reads peers.json in a data directory. The result is empty if the file is
+// missing.
 func OpenPeerIncarnations(dir string) (*PeerIncarnations, error) {
 	data, err := os.ReadFile(filepath.Join(dir, peersFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -231,12 +232,12 @@ func OpenPeerIncarnations(dir string) (*PeerIncarnations, error) {
 }
 
 func decodePeerIncarnations(dir string, data []byte) (*PeerIncarnations, error) {
-	b := &PeerIncarnations{dir: dir}
-	err := decodeJSON(data, &b.known)
-	if err == nil && b.known == nil {
+	pi := &PeerIncarnations{dir: dir}
+	err := decodeJSON(data, &pi.known)
+	if err == nil && pi.known == nil {
 		err = errors.New("it is null")
 	}
-	for id, incarnation := range b.known {
+	for id, incarnation := range pi.known {
 		if err == nil && (id == 0 || !isIncarnation(incarnation)) {
 			err = fmt.Errorf("peer %d has incarnation %q", id, incarnation)
 		}
@@ -244,7 +245,7 @@ func decodePeerIncarnations(dir string, data []byte) (*PeerIncarnations, error) 
 	if err != nil {
 		return nil, damaged(dir, peersFile, err)
 	}
-	return b, nil
+	return pi, nil
 }
 
 // Clear removes all entries. A node calls it at its start if its cluster is not
@@ -271,8 +272,8 @@ func (pi *PeerIncarnations) Matches(id uint64, incarnation string) bool {
 	return pi.known[id] == incarnation
 }
 
-// Check reports whether the peer has the same incarnation as at first contact. It
-// adds a new peer to the book.
+// Check reports whether the peer has the same incarnation as at first contact. It saves the
+// incarnation of a new peer.
 func (pi *PeerIncarnations) Check(id uint64, incarnation []byte) (same bool, err error) {
 	pi.mu.Lock()
 	defer pi.mu.Unlock()

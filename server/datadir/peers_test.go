@@ -74,7 +74,7 @@ func TestListedAddress(t *testing.T) {
 	}
 }
 
-func FuzzPeerBook(f *testing.F) {
+func FuzzPeerIncarnations(f *testing.F) {
 	f.Add([]byte(`{"2": "a22ed7b115bcc57ff294c09f19f52d2d"}`))
 	f.Add([]byte("{}"))
 	f.Add([]byte("null"))
@@ -83,46 +83,46 @@ func FuzzPeerBook(f *testing.F) {
 	dir := f.TempDir()
 	incarnation := make([]byte, 16)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		b, err := decodePeerIncarnations(dir, data)
+		pi, err := decodePeerIncarnations(dir, data)
 		if err != nil {
 			return
 		}
-		before := len(b.known)
-		_, known := b.known[3]
-		same, err := b.Check(3, incarnation)
-		if err != nil || known && len(b.known) != before || !known && (!same || len(b.known) != before+1) {
-			t.Fatalf("%q: %v, %v, %v", data, same, err, b.known)
+		before := len(pi.known)
+		_, known := pi.known[3]
+		same, err := pi.Check(3, incarnation)
+		if err != nil || known && len(pi.known) != before || !known && (!same || len(pi.known) != before+1) {
+			t.Fatalf("%q: %v, %v, %v", data, same, err, pi.known)
 		}
-		if again, err := OpenPeerIncarnations(dir); !known && (err != nil || len(again.known) != len(b.known)) {
+		if again, err := OpenPeerIncarnations(dir); !known && (err != nil || len(again.known) != len(pi.known)) {
 			t.Fatalf("%q: read back as %v, %v", data, again, err)
 		}
 	})
 }
 
-func TestPeerBookRemembers(t *testing.T) {
+func TestIncarnationsAreRemembered(t *testing.T) {
 	dir := t.TempDir()
 	open := func() *PeerIncarnations {
-		b, err := OpenPeerIncarnations(dir)
+		pi, err := OpenPeerIncarnations(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return b
+		return pi
 	}
-	check := func(b *PeerIncarnations, id uint64, incarnation string, want bool) {
+	check := func(pi *PeerIncarnations, id uint64, incarnation string, want bool) {
 		t.Helper()
-		if same, err := b.Check(id, []byte(incarnation)); err != nil || same != want {
+		if same, err := pi.Check(id, []byte(incarnation)); err != nil || same != want {
 			t.Errorf("check(%d, %s) = %v, %v; want %v", id, incarnation, same, err, want)
 		}
 	}
-	b := open()
+	pi := open()
 	const first, second = "the first of them", "another one here"
-	check(b, 2, first[:16], true)
-	check(b, 2, first[:16], true)
-	check(b, 2, second, false)
-	b = open()
-	check(b, 2, second, false)
-	check(b, 3, second, true)
-	check(b, 2, first[:16], true)
+	check(pi, 2, first[:16], true)
+	check(pi, 2, first[:16], true)
+	check(pi, 2, second, false)
+	pi = open()
+	check(pi, 2, second, false)
+	check(pi, 3, second, true)
+	check(pi, 2, first[:16], true)
 
 	for _, damaged := range []string{"{", "null", `{"2": "abc"}`, `{"0": "a22ed7b115bcc57ff294c09f19f52d2d"}`} {
 		if err := os.WriteFile(filepath.Join(dir, peersFile), []byte(damaged), 0o600); err != nil {

@@ -18,8 +18,8 @@ type MetadataFiles struct {
 	Roster       *Roster
 	Incarnations *PeerIncarnations
 	Runs         *RunTracker
-	// WithRejoinInfo calls its argument with the last saved Spare, which may be nil. No other one
-	// is saved meanwhile.
+	// WithRejoinInfo calls its argument with the last saved RejoinInfo, which may be nil. No other
+	// one is saved meanwhile.
 	WithRejoinInfo func(func(*RejoinInfo) error) error
 }
 
@@ -54,17 +54,17 @@ func (f MetadataFiles) each(fn func(name string, content any) error) error {
 	if err := locked(&f.Runs.mu, func() error { return fn(pastFile, &f.Runs.records) }); err != nil {
 		return err
 	}
-	err := f.WithRejoinInfo(func(s *RejoinInfo) error {
-		if s == nil {
+	err := f.WithRejoinInfo(func(info *RejoinInfo) error {
+		if info == nil {
 			return nil
 		}
-		return fn(spareFile, s)
+		return fn(spareFile, info)
 	})
 	if err != nil {
 		return err
 	}
 	return locked(&f.Incarnations.mu, func() error {
-		if len(f.Incarnations.known) == 0 { // an empty book is never saved
+		if len(f.Incarnations.known) == 0 { // an empty list is never saved
 			return nil
 		}
 		return fn(peersFile, f.Incarnations.known)

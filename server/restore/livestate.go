@@ -98,7 +98,7 @@ func buryJobs(st *store.Store, node string) (buried int) {
 	return buried
 }
 
-// adjustMessage is the message of the changes that change makes.
+// adjustMessage is the message of the changes that adjustFiles makes.
 const adjustMessage = "the backup may be older than this file"
 
 // adjustFiles applies ops regardless of size limits, and reports whether they were possible.
@@ -106,6 +106,7 @@ func adjustFiles(st *store.Store, node string, ops ...store.Op) bool {
 	return applyWrite(st, node, adjustMessage, ops...)
 }
 
+// applyWrite is like adjustFiles, with another message.
 func applyWrite(st *store.Store, node, message string, ops ...store.Op) bool {
 	c := store.Command{Kind: store.Write, Author: "node " + node, Message: message, Ops: ops}
 	return st.Replay(st.Rev()+1, time.Now().UnixNano(), &c) == nil

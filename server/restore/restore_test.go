@@ -12,12 +12,11 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/datadir"
-	"github.com/doozer-store/doozer/server/nodefiles"
 	"github.com/doozer-store/doozer/store"
 )
 
-// TestCheckLost checks which losses justify a recovery from node a.
-func TestCheckLost(t *testing.T) {
+// TestCheckNeeded checks which losses justify a recovery from node a.
+func TestCheckNeeded(t *testing.T) {
 	running := loopback.Listen(t)
 	defer running.Close()
 	for _, c := range []struct{ voters, lost, others, want string }{
@@ -103,7 +102,7 @@ func TestNewDirAfterJoin(t *testing.T) {
 	if err := inNewDir(dir, fill); err == nil || !bytes.Equal(join(), first) {
 		t.Errorf("the restore took the directory of a running node: %v", err)
 	}
-	halfWritten := os.WriteFile(filepath.Join(dir, nodefiles.Join+".new"), nil, 0o600)
+	halfWritten := os.WriteFile(filepath.Join(dir, datadir.JoinFile+".new"), nil, 0o600)
 	if err := errors.Join(halfWritten, lock.Close(), inNewDir(dir, fill)); err != nil {
 		t.Fatalf("after the node has stopped: %v", err)
 	}

@@ -18,8 +18,8 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// ruleHistory has the known versions of the access rules in one timeline, by identity and in the order
-// of their revs.
+// ruleHistory has the known versions of the access rules in one timeline, by identity and in the
+// order of their revs.
 type ruleHistory map[string][]ruleVersion
 
 type ruleVersion struct {
@@ -80,14 +80,14 @@ func laterRulesOf(ctx context.Context, d *archive.Dir, start archive.Backup) (*l
 		if t.End < start.Rev {
 			continue
 		}
-		log, err := l.read(ctx, d, t)
+		h, err := l.read(ctx, d, t)
 		if err != nil {
 			return nil, err
 		}
 		if l.own == nil {
-			l.own = log
+			l.own = h
 		} else {
-			l.others = append(l.others, log)
+			l.others = append(l.others, h)
 		}
 	}
 	return l, nil
@@ -98,24 +98,24 @@ func laterRulesOf(ctx context.Context, d *archive.Dir, start archive.Backup) (*l
 func (l *laterRules) read(ctx context.Context, d *archive.Dir, t archive.Timeline) (ruleHistory, error) {
 	newestFirst := slices.Clone(t.Backups)
 	slices.Reverse(newestFirst)
-	log, newest, err := l.readFirstIntact(ctx, newestFirst)
+	h, newest, err := l.readFirstIntact(ctx, newestFirst)
 	if err != nil {
 		return nil, err
 	}
 	from := newest
 	if l.own != nil {
-		early := log
+		early := h
 		if t.Backups[0].Path != newest.Path {
 			if early, from, err = l.readFirstIntact(ctx, t.Backups); err != nil {
 				return nil, err
 			}
 		}
 		for name, versions := range early {
-			if log[name] == nil { // the deletion has left the history
-				log.add(newest.Rev, newest.Time.UnixNano(), store.Op{Path: rulePrefix + name, Del: true})
+			if h[name] == nil { // the deletion has left the history
+				h.add(newest.Rev, newest.Time.UnixNano(), store.Op{Path: rulePrefix + name, Del: true})
 			}
 			for _, v := range versions {
-				log.add(v.rev, v.time, store.Op{Path: rulePrefix + name, Value: []byte(v.text), Del: !v.exists})
+				h.add(v.rev, v.time, store.Op{Path: rulePrefix + name, Value: []byte(v.text), Del: !v.exists})
 			}
 		}
 		if from.Oldest > from.restoredAt {
@@ -127,10 +127,10 @@ func (l *laterRules) read(ctx context.Context, d *archive.Dir, t archive.Timelin
 			l.warn(err)
 		}
 		for _, op := range c.Command.Ops {
-			log.add(c.Rev, c.Time, op)
+			h.add(c.Rev, c.Time, op)
 		}
 	}
-	return log, nil
+	return h, nil
 }
 
 // intactBackup is a backup that has been read.
@@ -142,16 +142,16 @@ type intactBackup struct {
 // readFirstIntact returns the rules in the first of backups that is intact, or none if all are damaged.
 func (l *laterRules) readFirstIntact(ctx context.Context, backups []archive.Backup) (ruleHistory, intactBackup, error) {
 	for _, b := range backups {
-		log, found := ruleHistory{}, intactBackup{Backup: b}
+		h, found := ruleHistory{}, intactBackup{Backup: b}
 		visit := func(e *store.Event) {
-			log.visit(e)
+			h.visit(e)
 			if e.Path() == archive.EpochFile {
 				found.restoredAt = max(found.restoredAt, e.Rev)
 			}
 		}
 		_, err := salvageFile(ctx, b.Path, "", &store.Restore{SameRevs: true, Visit: visit, Omit: func(string) bool { return true }})
 		if !errors.Is(err, backup.ErrDamaged) {
-			return log, found, err
+			return h, found, err
 		}
 		l.warn(fmt.Errorf("%s: %w", b.Path, err))
 	}
@@ -199,8 +199,8 @@ func (l *laterRules) revokeAgain(st *store.Store, node string, moment time.Time)
 
 // wasDeleted reports whether a timeline has deleted a rule after moment, and ends without it.
 func (l *laterRules) wasDeleted(name string, moment time.Time) bool {
-	return !l.own.last(name).exists || slices.ContainsFunc(l.others, func(log ruleHistory) bool {
-		last := log.last(name)
+	return !l.own.last(name).exists || slices.ContainsFunc(l.others, func(h ruleHistory) bool {
+		last := h.last(name)
 		return !last.exists && last.time > moment.UnixNano()
 	})
 }
@@ -211,9 +211,9 @@ type narrowFunc func(rule, before, last *access.Rule) (changes []string)
 // narrow applies step to rule for each change after moment, and describes the result.
 func (l *laterRules) narrow(rule *access.Rule, moment time.Time, step narrowFunc) []string {
 	changes := step(rule, rule, l.own.last(rule.Name).parse(rule.Name))
-	for _, log := range l.others {
-		versions := log[rule.Name]
-		last := log.last(rule.Name).parse(rule.Name)
+	for _, h := range l.others {
+		versions := h[rule.Name]
+		last := h.last(rule.Name).parse(rule.Name)
 		for i := 1; i < len(versions); i++ {
 			if versions[i].time > moment.UnixNano() && versions[i-1].exists {
 				changes = append(changes, step(rule, versions[i-1].parse(rule.Name), last)...)
@@ -242,17 +242,17 @@ func narrowCredentials(rule, before, last *access.Rule) (changes []string) {
 	until := map[string]time.Time{}
 	maps.Copy(until, rule.Until)
 	var kept []string
-	for _, proof := range rule.Credentials {
-		shared := slices.Contains(before.Credentials, proof)
-		if shared && !slices.Contains(last.Credentials, proof) {
-			changes = append(changes, proof)
+	for _, credential := range rule.Credentials {
+		shared := slices.Contains(before.Credentials, credential)
+		if shared && !slices.Contains(last.Credentials, credential) {
+			changes = append(changes, credential)
 			continue
 		}
-		kept = append(kept, proof)
-		end, expires := until[proof]
-		if sooner, ok := last.Until[proof]; ok && shared && (!expires || sooner.Before(end)) {
-			until[proof] = sooner
-			changes = append(changes, proof+" after "+sooner.Format(time.RFC3339))
+		kept = append(kept, credential)
+		end, expires := until[credential]
+		if sooner, ok := last.Until[credential]; ok && shared && (!expires || sooner.Before(end)) {
+			until[credential] = sooner
+			changes = append(changes, credential+" after "+sooner.Format(time.RFC3339))
 		}
 	}
 	rule.Credentials = kept

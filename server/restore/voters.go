@@ -15,18 +15,18 @@ import (
 // a majority of both. They are equal if the change has provably ended.
 type voterSets struct{ before, after []uint64 }
 
-// voterSetsAfter returns the quorum at the end of entries, which follow a checkpoint with cs. The
+// voterSetsAfter returns the voters at the end of entries, which follow a checkpoint with cs. The
 // roles in /ctl lag, because they are written after a change.
 func voterSetsAfter(cs *raftpb.ConfState, entries []*raftpb.Entry) voterSets {
-	q := voterSets{before: cs.GetVotersOutgoing(), after: cs.GetVoters()}
-	joint := len(q.before) > 0
+	vs := voterSets{before: cs.GetVotersOutgoing(), after: cs.GetVoters()}
+	joint := len(vs.before) > 0
 	if !joint {
-		q.before = q.after
+		vs.before = vs.after
 	}
 	for _, e := range entries {
 		// Only empty entries can follow a change that is not committed.
 		if !joint && len(e.GetData()) > 0 {
-			q.before = q.after
+			vs.before = vs.after
 		}
 		var cc raftpb.ConfChangeV2
 		if e.GetType() != raftpb.EntryConfChangeV2 || proto.Unmarshal(e.GetData(), &cc) != nil {
@@ -34,13 +34,13 @@ func voterSetsAfter(cs *raftpb.ConfState, entries []*raftpb.Entry) voterSets {
 		}
 		_, joint = cc.EnterJoint()
 		for _, c := range cc.GetChanges() {
-			q.after = slices.DeleteFunc(slices.Clone(q.after), func(id uint64) bool { return id == c.GetNodeId() })
+			vs.after = slices.DeleteFunc(slices.Clone(vs.after), func(id uint64) bool { return id == c.GetNodeId() })
 			if c.GetType() == raftpb.ConfChangeAddNode {
-				q.after = append(q.after, c.GetNodeId())
+				vs.after = append(vs.after, c.GetNodeId())
 			}
 		}
 	}
-	return voterSets{slices.Sorted(slices.Values(q.before)), slices.Sorted(slices.Values(q.after))}
+	return voterSets{slices.Sorted(slices.Values(vs.before)), slices.Sorted(slices.Values(vs.after))}
 }
 
 func (vs voterSets) isChanging() bool { return !slices.Equal(vs.before, vs.after) }
@@ -64,17 +64,17 @@ func isMajority(some, all []uint64) bool {
 
 // newVoter describes the node with the given id. first has the names of the first members, if
 // they are known. One of them may never have written its files in /ctl.
-func newVoter(id uint64, files []*ctl.Node, first []string) Voter {
+func newVoter(id uint64, nodes []*ctl.Node, first []string) Voter {
 	v := Voter{Name: fmt.Sprint(id), id: id}
 	if id-1 < uint64(len(first)) {
 		v.Name = first[id-1]
 	}
-	for _, f := range files {
-		if f.ID == id && f.Name != "" {
-			v = Voter{Name: f.Name, Addr: f.Addr, PeerAddr: f.PeerAddr, id: id}
+	for _, n := range nodes {
+		if n.ID == id && n.Name != "" {
+			v = Voter{Name: n.Name, Addr: n.Addr, PeerAddr: n.PeerAddr, id: id}
 		}
 	}
-	v.hasSuccessor = slices.ContainsFunc(files, func(f *ctl.Node) bool { return f.Name == v.Name && f.ID > id })
+	v.hasSuccessor = slices.ContainsFunc(nodes, func(n *ctl.Node) bool { return n.Name == v.Name && n.ID > id })
 	return v
 }
 

@@ -55,7 +55,7 @@ func (n *Node) WhoResponse() *doozerpb.WhoResponse {
 	}
 }
 
-// Classify evaluates the response of a rival.
+// Classify returns the state of a rival, from its response.
 func (n *Node) Classify(r *doozerpb.WhoResponse) Rival {
 	h := r.GetHeader()
 	switch {
@@ -119,11 +119,11 @@ const (
 )
 
 // NextClaimStep returns the next step, and the address of the rival that is the reason for
-// it. The keys of rivals are their addresses. patient means that rivals without a
+// it. The keys of rivals are their addresses. waitForUnclear means that rivals without a
 // clear answer get more time. A node also waits for rivals over which it has
 // precedence: such a rival may have asked before this node listened. Then the rival
 // serves soon, and this node must give up.
-func NextClaimStep(rivals map[string]Rival, patient bool) (step ClaimStep, addr string) {
+func NextClaimStep(rivals map[string]Rival, waitForUnclear bool) (step ClaimStep, addr string) {
 	for _, at := range slices.Sorted(maps.Keys(rivals)) {
 		r := rivals[at]
 		next := Serve
@@ -132,7 +132,7 @@ func NextClaimStep(rivals map[string]Rival, patient bool) (step ClaimStep, addr 
 			next = GiveUp
 		case r.State == RivalServesOld:
 			next = Blocked
-		case r.State == RivalYields, r.State == RivalUnclear && patient:
+		case r.State == RivalYields, r.State == RivalUnclear && waitForUnclear:
 			next = AskAgain
 		}
 		if next > step {
@@ -143,7 +143,7 @@ func NextClaimStep(rivals map[string]Rival, patient bool) (step ClaimStep, addr 
 }
 
 // CheckRivals evaluates the rivals of a node that serves. If the node must exit, because
-// a newer timeline has served, Check returns the address of one of its nodes.
+// a newer timeline has served, CheckRivals returns the address of one of its nodes.
 // Otherwise, it returns the addresses at which another timeline is served.
 func CheckRivals(rivals map[string]Rival) (newer string, others []string) {
 	for _, at := range slices.Sorted(maps.Keys(rivals)) {

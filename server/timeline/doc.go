@@ -5,9 +5,8 @@
 // serve, because each lacks writes that the other has acknowledged. No majority can
 // decide, since a restore is needed after the loss of the majority.
 //
-// A timeline has a number, which is called its epoch, and a random id. The name of this
-// package, Node.Timeline and the protocol's Header.history use an older word for a
-// timeline. They have nothing to do with the store's history of changes.
+// A timeline has a number, which is called its epoch, and a random id. The protocol has that id in
+// Header.history, which has nothing to do with the store's history of changes.
 //
 // # Rule
 //
@@ -23,9 +22,9 @@
 //
 //   - Before the first node of a timeline serves, and at each later start, it claims
 //     the cluster: it asks its rivals, the nodes of other timelines. See
-//     Node.Classify and Next.
+//     Node.Classify and NextClaimStep.
 //   - Each node of a restored timeline asks its rivals when it starts, and then every
-//     CheckInterval. See Check.
+//     CheckInterval. See CheckRivals.
 //   - A node of the original timeline has no rivals. It learns of a newer timeline when
 //     it connects to a former peer's address. See Node.RefusedByNewer.
 //

@@ -12,17 +12,17 @@ import (
 // starts opens the past of a directory and records the given number of starts.
 func starts(t *testing.T, dir string, times int) *RunTracker {
 	t.Helper()
-	var p *RunTracker
+	var runs *RunTracker
 	for range times {
 		var err error
-		if p, err = OpenRunTracker(dir); err != nil {
+		if runs, err = OpenRunTracker(dir); err != nil {
 			t.Fatal(err)
 		}
-		if err := p.RecordStart(true); err != nil {
+		if err := runs.RecordStart(true); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return p
+	return runs
 }
 
 func copyDir(t *testing.T, dir string) string {
@@ -74,8 +74,8 @@ func TestForgottenRuns(t *testing.T) {
 	}
 }
 
-// TestPastIsBounded checks that runs that are too old to compare are accepted.
-func TestPastIsBounded(t *testing.T) {
+// TestRunsAreBounded checks that runs that are too old to compare are accepted.
+func TestRunsAreBounded(t *testing.T) {
 	p := &peerpb.Past{Run: 1000, Runs: make([]uint64, maxRunIDs)}
 	if LacksRun(p, 1000-maxRunIDs, 7) || !LacksRun(p, 1001-maxRunIDs, 7) {
 		t.Error("only the last runs should be compared")
@@ -84,7 +84,7 @@ func TestPastIsBounded(t *testing.T) {
 
 func TestLostDirectory(t *testing.T) {
 	p := starts(t, t.TempDir(), 1)
-	if err := p.Update(func(f *RunRecords) { f.Lost = "the reason" }); err != nil {
+	if err := p.Update(func(r *RunRecords) { r.Lost = "the reason" }); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := OpenRunTracker(p.dir); err == nil || !strings.Contains(err.Error(), "the reason") || !strings.Contains(err.Error(), p.dir) {
@@ -95,20 +95,20 @@ func TestLostDirectory(t *testing.T) {
 // TestTrouble checks that a problem survives a restart and is cleared when the peer
 // connects again.
 func TestTrouble(t *testing.T) {
-	p := starts(t, t.TempDir(), 1)
-	if err := p.SetTrouble(3, "an old copy"); err != nil {
+	runs := starts(t, t.TempDir(), 1)
+	if err := runs.SetTrouble(3, "an old copy"); err != nil {
 		t.Fatal(err)
 	}
-	p, err := OpenRunTracker(p.dir)
-	if err != nil || p.Trouble(3) != "an old copy" {
-		t.Fatalf("%q, %v", p.Trouble(3), err)
+	runs, err := OpenRunTracker(runs.dir)
+	if err != nil || runs.Trouble(3) != "an old copy" {
+		t.Fatalf("%q, %v", runs.Trouble(3), err)
 	}
-	if err := p.RecordPeer(3, "", nil); err != nil || p.Trouble(3) != "" {
-		t.Errorf("%q, %v", p.Trouble(3), err)
+	if err := runs.RecordPeer(3, "", nil); err != nil || runs.Trouble(3) != "" {
+		t.Errorf("%q, %v", runs.Trouble(3), err)
 	}
 }
 
-func FuzzPast(f *testing.F) {
+func FuzzRunRecords(f *testing.F) {
 	f.Add([]byte(`{"Founded":true,"Run":2,"Runs":["bd778a88e8d8917e","0764d150594d451f"],"Peers":{"2":{"Run":1,"ID":"75d98fbcc291fbf4"}}}`))
 	f.Add([]byte(`{"Run":1,"Runs":[]}`))
 	f.Add([]byte(`{"Run":1,"Runs":["x"]}`))

@@ -34,13 +34,14 @@ func (r *runID) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// RunRecords is the content of past.json.
+// RunRecords is the content of past.json. The names of its fields are the keys in that file.
 type RunRecords struct {
 	// Founded means that the node takes part in its cluster, and may have voted and
 	// stored entries. Until then, its directory can be thrown away.
 	Founded bool
-	// Run is the number of starts. Runs holds the ids of the last ones.
-	Run  uint64
+	// Run is the number of starts.
+	Run uint64
+	// Runs holds the ids of the last ones.
 	Runs []runID
 	// Segment is the sequence number of a segment that the log has reached, normally
 	// the newest. It is 0 if the stored file lacks the field, and then proves nothing.
@@ -72,9 +73,9 @@ type PeerRun struct {
 	Trouble string `json:",omitempty"`
 }
 
-// RunTracker records the runs of a data directory. With it, peers detect an older copy of
-// a directory, and a copy that is used at the same time: such a copy lacks a run
-// that a peer has met. Each fact is saved before it is sent to a peer.
+// RunTracker records the runs of a data directory, that is, the starts of its node. With it, peers
+// detect an older copy of a directory, and a copy that is used at the same time: such a copy lacks
+// a run that a peer has met. Each record is saved before it is sent to a peer.
 type RunTracker struct {
 	dir string
 
@@ -83,52 +84,52 @@ type RunTracker struct {
 	records    RunRecords
 }
 
-// OpenRunTracker reads the past of a data directory. It fails if the directory must not be
+// OpenRunTracker reads the runs of a data directory. It fails if the directory must not be
 // used any more.
 func OpenRunTracker(dir string) (*RunTracker, error) {
-	p := &RunTracker{dir: dir}
+	t := &RunTracker{dir: dir}
 	data, err := os.ReadFile(filepath.Join(dir, pastFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return p, nil
+		return t, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	p.fileExists = true
-	if err := p.records.decode(data); err != nil {
+	t.fileExists = true
+	if err := t.records.decode(data); err != nil {
 		return nil, damaged(dir, pastFile, err)
 	}
-	if p.records.Removed != "" {
+	if t.records.Removed != "" {
 		return nil, fmt.Errorf("%w: data directory %s can't be used again; to rejoin, start the node with an empty directory and --join", ErrRemoved, dir)
 	}
-	if p.records.Superseded != "" {
-		return nil, fmt.Errorf("data directory %s: %w", dir, &supersededError{p.records.Superseded})
+	if t.records.Superseded != "" {
+		return nil, fmt.Errorf("data directory %s: %w", dir, &supersededError{t.records.Superseded})
 	}
-	if p.records.Damaged && !p.records.Quarantined {
-		return nil, fmt.Errorf("data directory %s is %w and can't be used any more: %s", dir, ErrDamaged, p.records.Lost)
+	if t.records.Damaged && !t.records.Quarantined {
+		return nil, fmt.Errorf("data directory %s is %w and can't be used any more: %s", dir, ErrDamaged, t.records.Lost)
 	}
-	if p.records.Lost != "" {
-		return nil, fmt.Errorf("data directory %s can't be used any more: %s", dir, p.records.Lost)
+	if t.records.Lost != "" {
+		return nil, fmt.Errorf("data directory %s can't be used any more: %s", dir, t.records.Lost)
 	}
-	return p, nil
+	return t, nil
 }
 
-// ReadRunRecords reads the past of a data directory, even if the directory must not be used
-// any more. Without past.json, the facts are zero.
+// ReadRunRecords reads the runs of a data directory, even if the directory must not be used
+// any more. Without past.json, the records are zero.
 func ReadRunRecords(dir string) (RunRecords, error) {
-	var f RunRecords
+	var r RunRecords
 	path := filepath.Join(dir, pastFile)
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return f, nil
+		return r, nil
 	}
 	if err != nil {
-		return f, err
+		return r, err
 	}
-	if err := f.decode(data); err != nil {
+	if err := r.decode(data); err != nil {
 		return RunRecords{}, fmt.Errorf("%s is damaged: %w", path, err)
 	}
-	return f, nil
+	return r, nil
 }
 
 func (r *RunRecords) decode(data []byte) error {
@@ -141,7 +142,7 @@ func (r *RunRecords) decode(data []byte) error {
 	return nil
 }
 
-// Update modifies the facts and saves them.
+// Update modifies the records and saves them.
 func (t *RunTracker) Update(f func(*RunRecords)) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -162,11 +163,11 @@ func (t *RunTracker) Update(f func(*RunRecords)) error {
 func (t *RunTracker) RecordStart(founded bool) error {
 	var id [8]byte
 	_, _ = rand.Read(id[:]) // never fails
-	return t.Update(func(f *RunRecords) {
-		f.Founded = f.Founded || !t.fileExists && founded
-		f.Run++
-		f.Runs = append(f.Runs, runID(binary.BigEndian.Uint64(id[:])))
-		f.Runs = f.Runs[max(0, len(f.Runs)-maxRunIDs):]
+	return t.Update(func(r *RunRecords) {
+		r.Founded = r.Founded || !t.fileExists && founded
+		r.Run++
+		r.Runs = append(r.Runs, runID(binary.BigEndian.Uint64(id[:])))
+		r.Runs = r.Runs[max(0, len(r.Runs)-maxRunIDs):]
 	})
 }
 
@@ -181,10 +182,10 @@ func (t *RunTracker) Segment() uint64 {
 // durable. The log alone can't show that this segment was deleted. RecordStart must have
 // been called before.
 func (t *RunTracker) RecordSegment(seq uint64) error {
-	return t.Update(func(f *RunRecords) { f.Segment = seq })
+	return t.Update(func(r *RunRecords) { r.Segment = seq })
 }
 
-// Purged returns Facts.Purged.
+// Purged returns RunRecords.Purged.
 func (t *RunTracker) Purged() int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -198,7 +199,7 @@ func (t *RunTracker) Founded() bool {
 	return t.records.Founded
 }
 
-// Message returns the past in the form that peers receive.
+// Message returns the runs in the form that peers receive.
 func (t *RunTracker) Message() *peerpb.Past {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -209,7 +210,7 @@ func (t *RunTracker) Message() *peerpb.Past {
 	return m
 }
 
-// LacksRun reports whether a directory with the past p lacks the given run.
+// LacksRun reports whether a directory with the runs p lacks the given run.
 func LacksRun(p *peerpb.Past, run, id uint64) bool {
 	if run > p.GetRun() {
 		return true
@@ -220,27 +221,27 @@ func LacksRun(p *peerpb.Past, run, id uint64) bool {
 
 // CheckPeer returns the latest run of a peer that this node has met, and reports whether
 // the peer's directory lacks it.
-func (t *RunTracker) CheckPeer(id uint64, incarnation string, of *peerpb.Past) (latest PeerRun, forgotten bool) {
+func (t *RunTracker) CheckPeer(id uint64, incarnation string, peer *peerpb.Past) (latest PeerRun, forgotten bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	m, ok := t.records.Peers[id]
-	return m, ok && of != nil && m.Incarnation == incarnation && m.Run != 0 && LacksRun(of, m.Run, uint64(m.ID))
+	return m, ok && peer != nil && m.Incarnation == incarnation && m.Run != 0 && LacksRun(peer, m.Run, uint64(m.ID))
 }
 
 // RecordPeer saves the current run of a peer.
-func (t *RunTracker) RecordPeer(id uint64, incarnation string, of *peerpb.Past) error {
+func (t *RunTracker) RecordPeer(id uint64, incarnation string, peer *peerpb.Past) error {
 	t.mu.Lock()
 	was := t.records.Peers[id]
 	t.mu.Unlock()
 	now := was
 	now.Trouble = ""
-	if runs := of.GetRuns(); len(runs) > 0 {
-		now = PeerRun{Incarnation: incarnation, Run: of.GetRun(), ID: runID(runs[len(runs)-1])}
+	if runs := peer.GetRuns(); len(runs) > 0 {
+		now = PeerRun{Incarnation: incarnation, Run: peer.GetRun(), ID: runID(runs[len(runs)-1])}
 	}
 	if now == was {
 		return nil
 	}
-	return t.Update(func(f *RunRecords) { f.Peers[id] = now })
+	return t.Update(func(r *RunRecords) { r.Peers[id] = now })
 }
 
 // Trouble returns the current problem between a peer and this node, or "".
@@ -255,10 +256,10 @@ func (t *RunTracker) SetTrouble(id uint64, what string) error {
 	if t.Trouble(id) == what {
 		return nil
 	}
-	return t.Update(func(f *RunRecords) {
-		m := f.Peers[id]
+	return t.Update(func(r *RunRecords) {
+		m := r.Peers[id]
 		m.Trouble = what
-		f.Peers[id] = m
+		r.Peers[id] = m
 	})
 }
 
@@ -266,7 +267,7 @@ func (t *RunTracker) SetTrouble(id uint64, what string) error {
 // node starts on it until an operator decides. It returns the reason as an error.
 func (t *RunTracker) Supersede(reason string) error {
 	err := &supersededError{reason}
-	return errors.Join(err, t.Update(func(f *RunRecords) { f.Superseded = reason }))
+	return errors.Join(err, t.Update(func(r *RunRecords) { r.Superseded = reason }))
 }
 
 // supersededError is the reason why a node of an older timeline must not serve. It

@@ -64,15 +64,15 @@ func (s *stoppedNode) read(ctx context.Context, scratch string) (*savedState, er
 	if err != nil {
 		return nil, fmt.Errorf("copy %s to %s: %w", s.dir, scratch, err)
 	}
-	var factsErr error
-	s.runs, factsErr = datadir.ReadRunRecords(s.dir)
-	c, err := s.readState(ctx, filepath.Join(scratch, datadir.StateFile))
+	var runsErr error
+	s.runs, runsErr = datadir.ReadRunRecords(s.dir)
+	saved, err := s.readState(ctx, filepath.Join(scratch, datadir.StateFile))
 	if datadir.IsDamage(err) {
 		s.damage = append(s.damage, fmt.Errorf("%s: %w", datadir.StateFile, err))
 	} else if err != nil {
 		return nil, fmt.Errorf("the checkpoint of %s: %w", s.dir, err)
 	}
-	if err := s.readLog(filepath.Join(scratch, datadir.LogDir), c); err != nil {
+	if err := s.readLog(filepath.Join(scratch, datadir.LogDir), saved); err != nil {
 		return nil, fmt.Errorf("the log of %s: %w", s.dir, err)
 	}
 	for _, name := range unreadable {
@@ -84,13 +84,13 @@ func (s *stoppedNode) read(ctx context.Context, scratch string) (*savedState, er
 	if s.runs.Removed != "" {
 		s.cantStart(datadir.ErrRemoved)
 	}
-	if err := cmp.Or(factsErr, datadir.CheckRunRecords(s.dir, s.id)); err != nil {
+	if err := cmp.Or(runsErr, datadir.CheckRunRecords(s.dir, s.id)); err != nil {
 		s.distrustEnd(err) // nothing shows whether the log has its newest segment
 	}
 	if s.runs.Lost != "" && !s.runs.Quarantined {
 		s.distrustEnd(errors.New(s.runs.Lost))
 	}
-	return c, os.RemoveAll(scratch)
+	return saved, os.RemoveAll(scratch)
 }
 
 // readStateAgain returns the checkpoint that read has returned before.
@@ -98,11 +98,11 @@ func (s *stoppedNode) readStateAgain(ctx context.Context, scratch string) (*save
 	if _, err := copyFiles(ctx, s.dir, scratch); err != nil {
 		return nil, fmt.Errorf("copy %s to %s: %w", s.dir, scratch, err)
 	}
-	c, err := s.readState(ctx, filepath.Join(scratch, datadir.StateFile))
+	saved, err := s.readState(ctx, filepath.Join(scratch, datadir.StateFile))
 	if err != nil {
 		return nil, fmt.Errorf("the checkpoint of %s: %w", s.dir, err)
 	}
-	return c, os.RemoveAll(scratch)
+	return saved, os.RemoveAll(scratch)
 }
 
 func (s *stoppedNode) isDamaged() bool { return len(s.damage) > 0 }
@@ -128,36 +128,36 @@ func (s *stoppedNode) readState(ctx context.Context, path string) (*savedState, 
 		return nil, err
 	}
 	defer db.Close()
-	c := &savedState{meta: consensus.Meta(db.Meta())}
-	if c.meta.Index == 0 {
+	saved := &savedState{meta: consensus.Meta(db.Meta())}
+	if saved.meta.Index == 0 {
 		return nil, fmt.Errorf("missing, empty or %w", datadir.ErrDamaged)
 	}
-	st, err := state.LoadRecords(nil, c.meta.Index, func(add func(k, v []byte) error) error { return db.Load(cancellable(ctx, add)) })
-	c.doubtful = err != nil || s.runs.Quarantined
-	if c.store, c.warnings, err = acceptUnproven(st, err); err != nil {
+	st, err := state.LoadRecords(nil, saved.meta.Index, func(add func(k, v []byte) error) error { return db.Load(cancellable(ctx, add)) })
+	saved.doubtful = err != nil || s.runs.Quarantined
+	if saved.store, saved.warnings, err = acceptUnproven(st, err); err != nil {
 		return nil, err
 	}
-	for _, n := range ctl.Nodes(c.store) {
+	for _, n := range ctl.Nodes(saved.store) {
 		if n.ID == s.id.ID && n.Incarnation != "" && n.Incarnation != s.id.Incarnation {
 			return nil, fmt.Errorf("%w: it belongs to another cluster or timeline", datadir.ErrDamaged)
 		}
 	}
 	if s.runs.Quarantined {
-		c.warnings = append(c.warnings, "this node was quarantined because its data is wrong: prefer another node or a backup")
+		saved.warnings = append(saved.warnings, "this node was quarantined because its data is wrong: prefer another node or a backup")
 	}
-	return c, nil
+	return saved, nil
 }
 
-// readLog reads the log in dir. c is the node's checkpoint, or nil.
-func (s *stoppedNode) readLog(dir string, c *savedState) (err error) {
+// readLog reads the log in dir. saved is the node's checkpoint, or nil.
+func (s *stoppedNode) readLog(dir string, saved *savedState) (err error) {
 	if names, err := os.ReadDir(dir); err != nil || len(names) == 0 {
 		s.distrustEnd(errors.New("the log is missing"))
 		return err
 	}
 	o := wal.Options{Dir: dir, BootstrapID: s.id.BootstrapID(), Node: s.id.ID, NewestSegment: s.runs.Segment, Foreground: true}
 	var covered wal.Position
-	if c != nil && !c.doubtful {
-		covered = c.position()
+	if saved != nil && !saved.doubtful {
+		covered = saved.position()
 	}
 	s.log, err = wal.Salvage(o, covered.Index)
 	if datadir.IsDamage(err) {
