@@ -2,7 +2,7 @@
 // leads. It writes the roles to the store, asks package members for the next step, and takes
 // that step.
 //
-// A Controller has no goroutine, and never waits for a commit. So the simulation runs the same
+// A Reconciler has no goroutine, and never waits for a commit. So the simulation runs the same
 // code as a node does, and the controller keeps observing the members while commits are slow.
 package controller
 
@@ -37,7 +37,7 @@ const (
 	recordTimeout = 5 * time.Second
 )
 
-// Consensus is the part of a consensus.Node that a Controller uses.
+// Consensus is the part of a consensus.Node that a Reconciler uses.
 type Consensus interface {
 	Status() consensus.Status
 	RefreshStatus()
@@ -59,7 +59,7 @@ type Cluster struct {
 	RoleCommand *store.Command
 }
 
-// Config connects a Controller to its node. All fields are required.
+// Config connects a Reconciler to its node. All fields are required.
 type Config struct {
 	Consensus Consensus
 	Timing    members.Timing
@@ -71,7 +71,8 @@ type Config struct {
 	Wake func()
 }
 
-// Reconciler changes the members of a cluster. One goroutine owns it.
+// Reconciler changes the members of a cluster, step by step, until they are as /ctl asks. One
+// goroutine owns it.
 type Reconciler struct {
 	cfg     Config
 	started time.Time
@@ -79,7 +80,7 @@ type Reconciler struct {
 	termState
 }
 
-// termState is the work of a Controller in one term.
+// termState is the work of a Reconciler in one term.
 type termState struct {
 	term uint64
 	// pending is the controller's only pending write, or nil.
@@ -111,7 +112,7 @@ type Report struct {
 	Wait time.Duration
 }
 
-// New returns a Controller. Its owner must call Step after each Report.Wait, after each call of
+// New returns a Reconciler. Its owner must call Step after each Report.Wait, after each call of
 // cfg.Wake, and when the leader, the members or the result of cfg.Read may have changed.
 func New(cfg Config) *Reconciler { return &Reconciler{cfg: cfg, started: cfg.Now()} }
 

@@ -11,7 +11,7 @@
 //	/ctl/cluster/usage    the used part of each size limit
 //
 // Operators change the members by wishes. A wish is a file that names the
-// role that a node should have; see Wishes. The leader fulfils the wishes step by
+// role that a node should have; see WishBuilder. The leader fulfils the wishes step by
 // step, and writes the resulting roles with RoleChanges.
 //
 // NormalizeSetting converts the settings that operators write to their stored form.

@@ -31,13 +31,13 @@ func RemovalReason(st *store.Store, id uint64) (why string) {
 }
 
 // LastID returns the highest id ever assigned to a node.
-func LastID(st *store.Store, files []*Node, m consensus.Members) uint64 {
+func LastID(st *store.Store, nodes []*Node, m consensus.Members) uint64 {
 	last := uint64(0)
 	if e, err := st.Get(LastIDFile, 0); err == nil {
 		last, _ = strconv.ParseUint(string(e.Value()), 10, 64)
 	}
-	for _, f := range files {
-		last = max(last, f.ID)
+	for _, n := range nodes {
+		last = max(last, n.ID)
 	}
 	for _, id := range slices.Concat(m.Voters, m.Outgoing, m.Learners) {
 		last = max(last, id)
@@ -45,11 +45,11 @@ func LastID(st *store.Store, files []*Node, m consensus.Members) uint64 {
 	return last
 }
 
-// PredecessorOf returns the id of the older node that has the same name as f, or 0. It
+// PredecessorOf returns the id of the older node that has the same name as n, or 0. It
 // prefers a voter.
-func PredecessorOf(f *Node, files []*Node, m consensus.Members) (id uint64) {
-	for _, old := range files {
-		if old.ID < f.ID && old.Name == f.Name && f.Name != "" && !slices.Contains(m.Voters, id) {
+func PredecessorOf(n *Node, nodes []*Node, m consensus.Members) (id uint64) {
+	for _, old := range nodes {
+		if old.ID < n.ID && old.Name == n.Name && n.Name != "" && !slices.Contains(m.Voters, id) {
 			id = old.ID
 		}
 	}
@@ -59,61 +59,60 @@ func PredecessorOf(f *Node, files []*Node, m consensus.Members) (id uint64) {
 // IsRemoved reports whether the node was a member and no longer is. Its files remain
 // until RoleChanges deletes them. A write that was under way at that moment can
 // leave more files behind, which the next RoleChanges deletes.
-func (f *Node) IsRemoved(m consensus.Members) bool {
-	return !IsMember(m, f.ID) && f.Role != Joining
+func (n *Node) IsRemoved(m consensus.Members) bool {
+	return !IsMember(m, n.ID) && n.Role != Joining
 }
 
-// removalMessage returns why f was removed, and by whom. files has the files of all
-// nodes before the removal.
-func (f *Node) removalMessage(files []*Node, m consensus.Members) string {
-	if f.Wish == string(members.WishLeave) && f.requester != "" {
-		return fmt.Sprintf("%s was removed by %s", f.Name, f.requester)
+// removalMessage returns why n was removed, and by whom. nodes has all nodes before the removal.
+func (n *Node) removalMessage(nodes []*Node, m consensus.Members) string {
+	if n.Wish == string(members.WishLeave) && n.requester != "" {
+		return fmt.Sprintf("%s was removed by %s", n.Name, n.requester)
 	}
-	for _, by := range files {
+	for _, by := range nodes {
 		switch {
-		case by.Name != f.Name || by.ID == f.ID || !IsMember(m, by.ID):
-		case by.ID > f.ID:
-			return fmt.Sprintf("%s was replaced by node %d, which has the same name", f.Name, by.ID)
+		case by.Name != n.Name || by.ID == n.ID || !IsMember(m, by.ID):
+		case by.ID > n.ID:
+			return fmt.Sprintf("%s was replaced by node %d, which has the same name", n.Name, by.ID)
 		default:
-			return fmt.Sprintf("the new %s was removed by the leader, because node %d, which it was to replace, responds again", f.Name, by.ID)
+			return fmt.Sprintf("the new %s was removed by the leader, because node %d, which it was to replace, responds again", n.Name, by.ID)
 		}
 	}
-	return f.Name + " was replaced"
+	return n.Name + " was replaced"
 }
 
-// roleOps returns the changes that make the files of f show its role. They also
+// roleOps returns the changes that make the files of n show its role. They also
 // delete a wish that has been fulfilled.
-func (f *Node) roleOps(m consensus.Members) (ops []store.Op) {
-	path := func(field string) string { return Path(f.ID, field) }
-	if f.IsRemoved(m) {
-		for _, p := range f.paths {
+func (n *Node) roleOps(m consensus.Members) (ops []store.Op) {
+	path := func(field string) string { return Path(n.ID, field) }
+	if n.IsRemoved(m) {
+		for _, p := range n.paths {
 			ops = append(ops, store.Op{Path: p, Del: true})
 		}
 		return ops
 	}
-	if !IsMember(m, f.ID) {
+	if !IsMember(m, n.ID) {
 		return nil // not added yet
 	}
-	role := RoleOf(m, f.ID)
-	if f.Role != role {
+	role := RoleOf(m, n.ID)
+	if n.Role != role {
 		ops = append(ops, store.Op{Path: path("role"), Value: []byte(role)})
 	}
-	if f.Wish == role {
+	if n.Wish == role {
 		ops = append(ops, store.Op{Path: path("wish"), Del: true})
 	}
 	return ops
 }
 
-// namesakeOps returns the change that records in the files of f that another node
+// namesakeOps returns the change that records in the files of n that another node
 // with its name is being removed. An operator who uses the name later may mean the
 // removed node; see checkNamesake.
-func (f *Node) namesakeOps(files []*Node, m consensus.Members) []store.Op {
-	if f.IsRemoved(m) {
+func (n *Node) namesakeOps(nodes []*Node, m consensus.Members) []store.Op {
+	if n.IsRemoved(m) {
 		return nil
 	}
-	for _, old := range slices.Backward(files) {
-		if old.Name == f.Name && old.IsRemoved(m) {
-			return []store.Op{{Path: Path(f.ID, "namesake"), Value: strconv.AppendUint(nil, old.ID, 10)}}
+	for _, old := range slices.Backward(nodes) {
+		if old.Name == n.Name && old.IsRemoved(m) {
+			return []store.Op{{Path: Path(n.ID, "namesake"), Value: strconv.AppendUint(nil, old.ID, 10)}}
 		}
 	}
 	return nil
@@ -172,16 +171,16 @@ func WantedSize(st *store.Store, first int) int {
 // removes the files of former members. It has no Ops if nothing changes.
 func RoleChanges(st *store.Store, m consensus.Members) *store.Command {
 	cmd := &store.Command{Kind: store.System}
-	files := Nodes(st)
-	for _, f := range files {
-		cmd.Ops = append(cmd.Ops, f.roleOps(m)...)
-		cmd.Ops = append(cmd.Ops, f.namesakeOps(files, m)...)
-		if f.IsRemoved(m) && f.Name != "" { // files without a name are left over from an earlier removal
-			cmd.Message = strings.TrimPrefix(cmd.Message+"; "+f.removalMessage(files, m), "; ")
+	nodes := Nodes(st)
+	for _, n := range nodes {
+		cmd.Ops = append(cmd.Ops, n.roleOps(m)...)
+		cmd.Ops = append(cmd.Ops, n.namesakeOps(nodes, m)...)
+		if n.IsRemoved(m) && n.Name != "" { // files without a name are left over from an earlier removal
+			cmd.Message = strings.TrimPrefix(cmd.Message+"; "+n.removalMessage(nodes, m), "; ")
 		}
 	}
 	if cmd.Message != "" { // save the highest id, so that no new node gets the id of a removed one
-		cmd.Ops = append(cmd.Ops, store.Op{Path: LastIDFile, Value: fmt.Append(nil, LastID(st, files, m))})
+		cmd.Ops = append(cmd.Ops, store.Op{Path: LastIDFile, Value: fmt.Append(nil, LastID(st, nodes, m))})
 	}
 	cmd.Ops = append(cmd.Ops, slotOps(st, m.Voters)...)
 	return cmd
@@ -190,10 +189,10 @@ func RoleChanges(st *store.Store, m consensus.Members) *store.Command {
 // ExplainRemoval returns why a node is not among the members any more, or "" if the
 // state does not show the reason.
 func ExplainRemoval(st *store.Store, id uint64, m consensus.Members) string {
-	files := Nodes(st)
-	for _, f := range files {
-		if f.ID == id {
-			return f.removalMessage(files, m)
+	nodes := Nodes(st)
+	for _, n := range nodes {
+		if n.ID == id {
+			return n.removalMessage(nodes, m)
 		}
 	}
 	return strings.TrimSpace(RemovalReason(st, id)) // the leader has deleted the files already
@@ -201,12 +200,12 @@ func ExplainRemoval(st *store.Store, id uint64, m consensus.Members) string {
 
 // JoinCommand returns the command that writes the files of a new node under an unused
 // id. speaks is the newest level that the node supports.
-func (f *Node) JoinCommand(st *store.Store, m consensus.Members, speaks int) *store.Command {
+func (n *Node) JoinCommand(st *store.Store, m consensus.Members, speaks int) *store.Command {
 	id := strconv.FormatUint(LastID(st, Nodes(st), m)+1, 10)
-	cmd := &store.Command{Kind: store.System, Message: f.Name + " joins", Conds: []store.Condition{unchanged(st, LastIDFile), unchanged(st, levelFile)}}
+	cmd := &store.Command{Kind: store.System, Message: n.Name + " joins", Conds: []store.Condition{unchanged(st, LastIDFile), unchanged(st, levelFile)}}
 	cmd.Ops = append(cmd.Ops, store.Op{Path: LastIDFile, Value: []byte(id)})
 	for _, file := range [][2]string{
-		{"incarnation", f.Incarnation}, {"name", f.Name}, {"peer-addr", f.PeerAddr}, {"role", Joining}, {SpeaksField, strconv.Itoa(speaks)},
+		{"incarnation", n.Incarnation}, {"name", n.Name}, {"peer-addr", n.PeerAddr}, {"role", Joining}, {SpeaksField, strconv.Itoa(speaks)},
 	} {
 		cmd.Ops = append(cmd.Ops, store.Op{Path: nodesDir + id + "/" + file[0], Value: []byte(file[1])})
 	}

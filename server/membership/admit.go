@@ -46,23 +46,23 @@ func (m *Member) Join(ctx context.Context, by string, r *doozerpb.JoinRequest) (
 		}
 	}
 	for {
-		files := m.nodes()
-		for _, f := range files {
-			if f.Incarnation == hexOf(r.GetIncarnation()) {
-				return m.joinResponse(f, files), nil
+		nodes := m.nodes()
+		for _, n := range nodes {
+			if n.Incarnation == hexOf(r.GetIncarnation()) {
+				return m.joinResponse(n, nodes), nil
 			}
 		}
-		for _, f := range files {
-			if f.Name != r.GetName() {
+		for _, n := range nodes {
+			if n.Name != r.GetName() {
 				continue
 			}
-			if addr := m.addrIfRunning(ctx, f); addr != "" {
-				return nil, badRequest("node %s runs at %s: choose another --name, or stop that node for good first", f.Name, addr)
+			if addr := m.addrIfRunning(ctx, n); addr != "" {
+				return nil, badRequest("node %s runs at %s: choose another --name, or stop that node for good first", n.Name, addr)
 			}
 		}
 		err := m.submit(ctx, by, func(st *store.Store) *store.Command {
-			f := ctl.Node{Name: r.GetName(), PeerAddr: r.GetPeerAddr(), Incarnation: hexOf(r.GetIncarnation())}
-			return f.JoinCommand(st, m.consensus.Members(), levelOf(r.GetLevel()))
+			n := ctl.Node{Name: r.GetName(), PeerAddr: r.GetPeerAddr(), Incarnation: hexOf(r.GetIncarnation())}
+			return n.JoinCommand(st, m.consensus.Members(), levelOf(r.GetLevel()))
 		})
 		if e, ok := err.(*store.Error); ok && e.Code == store.RevMismatch { // another node joined at the same time, or the level was raised
 			if e := m.checkJoinLevel(r); e != nil {
@@ -97,18 +97,18 @@ func proposeError(err error) *doozerpb.Error {
 	return &doozerpb.Error{Code: code, Message: "nothing was changed: " + err.Error()}
 }
 
-// joinResponse returns the response to the admitted node f.
-func (m *Member) joinResponse(f *ctl.Node, files []*ctl.Node) *doozerpb.JoinResponse {
+// joinResponse returns the response to the admitted node n.
+func (m *Member) joinResponse(n *ctl.Node, nodes []*ctl.Node) *doozerpb.JoinResponse {
 	own := m.id.BootstrapID()
-	r := &doozerpb.JoinResponse{Id: f.ID, BootstrapId: own[:], FirstVoters: m.id.Voters()}
-	for _, f := range files {
-		r.Members = append(r.Members, &doozerpb.Member{Id: f.ID, Name: f.Name, Addr: f.Addr, PeerAddr: f.PeerAddr, Version: f.Version})
+	r := &doozerpb.JoinResponse{Id: n.ID, BootstrapId: own[:], FirstVoters: m.id.Voters()}
+	for _, n := range nodes {
+		r.Members = append(r.Members, &doozerpb.Member{Id: n.ID, Name: n.Name, Addr: n.Addr, PeerAddr: n.PeerAddr, Version: n.Version})
 	}
 	// While a cluster starts, some members have no files in /ctl yet.
 	peers := m.roster.Peers()
 	peers[m.id.ID] = m.cfg.Addrs.PeerAdvertise
 	for id, addr := range peers {
-		if !slices.ContainsFunc(files, func(f *ctl.Node) bool { return f.ID == id && f.PeerAddr != "" }) {
+		if !slices.ContainsFunc(nodes, func(n *ctl.Node) bool { return n.ID == id && n.PeerAddr != "" }) {
 			r.Members = slices.DeleteFunc(r.Members, func(p *doozerpb.Member) bool { return p.GetId() == id })
 			r.Members = append(r.Members, &doozerpb.Member{Id: id, Name: m.roster.Name(id), PeerAddr: addr})
 		}
@@ -141,17 +141,17 @@ func dependsOnDNS(addr string) bool {
 
 // addrIfRunning returns the address at which a node answers, or "" if it does not
 // answer.
-func (m *Member) addrIfRunning(ctx context.Context, f *ctl.Node) string {
-	if f.ID == m.id.ID {
+func (m *Member) addrIfRunning(ctx context.Context, n *ctl.Node) string {
+	if n.ID == m.id.ID {
 		return m.cfg.Addrs.PeerAdvertise
 	}
-	for _, addr := range []string{f.Addr, f.PeerAddr} {
+	for _, addr := range []string{n.Addr, n.PeerAddr} {
 		if addr == "" {
 			continue
 		}
-		who, err := m.incarnationAt(ctx, f.Name, addr)
-		if err == nil && hexOf(who) == f.Incarnation {
-			return cmp.Or(f.PeerAddr, addr)
+		who, err := m.incarnationAt(ctx, n.Name, addr)
+		if err == nil && hexOf(who) == n.Incarnation {
+			return cmp.Or(n.PeerAddr, addr)
 		}
 	}
 	return ""

@@ -63,7 +63,8 @@ func plainMessage(err error) string {
 	return text
 }
 
-// serveWhileStarting answers calls on lis while the node starts, until stop is called. stop closes lis.
+// serveWhileStarting answers calls on lis while the node starts, until stop is called. stop closes
+// lis.
 func serveWhileStarting(lis net.Listener, creds credentials.TransportCredentials, desc *grpc.ServiceDesc, service any) (stop func()) {
 	srv := grpc.NewServer(grpc.Creds(creds), grpc.ConnectionTimeout(ports.HandshakeTimeout))
 	srv.RegisterService(desc, service)
@@ -78,7 +79,7 @@ func serveWhileStarting(lis net.Listener, creds credentials.TransportCredentials
 	}
 }
 
-// serveWho answers Who with r while the node joins or claims a cluster; see serve.
+// serveWho answers Who with r while the node joins or claims a cluster; see serveWhileStarting.
 func (m *Member) serveWho(lis net.Listener, r *doozerpb.WhoResponse) (stop func()) {
 	return serveWhileStarting(lis, m.cfg.Keys.Serve(), &doozerpb.Operator_ServiceDesc, whoServer{response: r})
 }

@@ -198,7 +198,8 @@ func (c *clockMonitor) offsetWarning() string {
 	return fmt.Sprintf("its clock is %v %s the clocks of a majority of the voters: synchronize the clocks with NTP", offset.Abs().Round(time.Second), direction)
 }
 
-// futureTimeWarning returns the same text on all nodes.
+// futureTimeWarning returns a warning if the last change has a time in the future, or "". The text
+// is the same on all nodes.
 func (c *clockMonitor) futureTimeWarning() string {
 	if c.TimeAhead() <= clockLimit {
 		return ""

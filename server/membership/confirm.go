@@ -11,20 +11,20 @@ import (
 
 // MetadataFiles returns the small files of the node's data directory.
 func (m *Member) MetadataFiles() datadir.MetadataFiles {
-	withSpare := func(visit func(*datadir.RejoinInfo) error) error {
+	withRejoinInfo := func(visit func(*datadir.RejoinInfo) error) error {
 		m.rejoinInfoMu.Lock()
 		defer m.rejoinInfoMu.Unlock()
 		return visit(m.rejoinInfo)
 	}
-	return datadir.MetadataFiles{Dir: m.cfg.DataDir, Identity: m.id, Roster: m.roster, Incarnations: m.incarnations, Runs: m.runs, WithRejoinInfo: withSpare}
+	return datadir.MetadataFiles{Dir: m.cfg.DataDir, Identity: m.id, Roster: m.roster, Incarnations: m.incarnations, Runs: m.runs, WithRejoinInfo: withRejoinInfo}
 }
 
 // ErrDisputed means that a peer has another state than this node, and no majority has
 // this node's.
 var ErrDisputed = errors.New("this node's state differs from a peer's")
 
-// confirmTimeout limits the wait of Confirm. A peer that keeps up reports its state several
-// times within it. confirmPoll is the interval at which Confirm looks for the reports.
+// confirmTimeout limits the wait of ConfirmState. A peer that keeps up reports its state several
+// times within it. confirmPoll is the interval at which ConfirmState looks for the reports.
 const (
 	confirmTimeout = 3 * announceEvery
 	confirmPoll    = announceEvery / 100

@@ -32,7 +32,7 @@ func newControllerLoop(m *Member) *controllerLoop {
 // run takes steps until ctx is done.
 func (c *controllerLoop) run(ctx context.Context) {
 	timing := members.NewTiming(c.cfg.SwapAfter)
-	// Don't treat a member as lost between two updates: responses arrive with
+	// Don't treat a member as dead between two updates: responses arrive with
 	// heartbeats, and the status is published at every second heartbeat.
 	timing.DeadAfter = max(timing.DeadAfter, 6*c.cfg.Heartbeat)
 	steps := controller.New(controller.Config{
@@ -73,21 +73,21 @@ func (c *controllerLoop) report(r controller.Report) {
 
 // read returns the cluster as /ctl describes it.
 func (c *controllerLoop) read() (cluster controller.Cluster) {
-	var files []*ctl.Node
+	var nodes []*ctl.Node
 	c.machine.View(func(st *store.Store) {
 		cluster.Index = st.Index()
 		cluster.Members = c.consensus.Members()
 		cluster.Size = ctl.WantedSize(st, len(c.id.Voters()))
 		cluster.RoleCommand = ctl.RoleChanges(st, cluster.Members)
-		files = ctl.Nodes(st)
+		nodes = ctl.Nodes(st)
 	})
 	cluster.RoleCommand.Author = "node " + c.id.Name
-	for _, f := range files {
-		if f.IsRemoved(cluster.Members) {
+	for _, n := range nodes {
+		if n.IsRemoved(cluster.Members) {
 			continue // package members would add it again
 		}
-		replaces := ctl.PredecessorOf(f, files, cluster.Members)
-		cluster.Nodes = append(cluster.Nodes, members.Node{ID: f.ID, Name: f.Name, Wish: members.Wish(f.Wish), Replaces: replaces})
+		replaces := ctl.PredecessorOf(n, nodes, cluster.Members)
+		cluster.Nodes = append(cluster.Nodes, members.Node{ID: n.ID, Name: n.Name, Wish: members.Wish(n.Wish), Replaces: replaces})
 	}
 	return cluster
 }

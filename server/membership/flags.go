@@ -16,7 +16,7 @@ import (
 // flagsField is the field in which a node publishes its clusterFlags.
 const flagsField = "flags"
 
-// The globs of the files that heartbeats rewrite.
+// The globs of the files that heartbeats rewrite: sessions, and the leases of the etcd port.
 const (
 	sessionGlob   = "/session/*"
 	etcdLeaseGlob = etcdfile.LeaseDir + "*"

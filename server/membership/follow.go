@@ -14,16 +14,16 @@ func (m *Member) followNodes(ctx context.Context) {
 	role := "" // this node's role; "" until it is a member
 	for {
 		members := m.consensus.Members()
-		if is := ctl.IsMember(members, m.id.ID); role != "" && !is {
+		if isMember := ctl.IsMember(members, m.id.ID); role != "" && !isMember {
 			why := ""
 			m.machine.View(func(st *store.Store) { why = ctl.ExplainRemoval(st, m.id.ID, members) })
 			m.failRemoved(why)
 			return
-		} else if now := ctl.RoleOf(members, m.id.ID); is && now != role {
+		} else if newRole := ctl.RoleOf(members, m.id.ID); isMember && newRole != role {
 			if role != "" || m.id.Joined() {
-				m.log.Info("this node is now a "+now, "node", m.id.Name)
+				m.log.Info("this node is now a "+newRole, "node", m.id.Name)
 			}
-			role = now
+			role = newRole
 		}
 		if err := m.updatePeers(members); err != nil {
 			m.log.Error("can't save the addresses of the other nodes", "err", err)
@@ -36,12 +36,12 @@ func (m *Member) followNodes(ctx context.Context) {
 	}
 }
 
-// updatePeers makes the roster, the transport and the spare file agree with /ctl/node.
+// updatePeers makes the roster, the transport and spare.json agree with /ctl/node.
 func (m *Member) updatePeers(members consensus.Members) error {
-	files := map[uint64]*ctl.Node{}
+	byID := map[uint64]*ctl.Node{}
 	nodes := m.nodes()
 	for _, node := range nodes {
-		files[node.ID] = node
+		byID[node.ID] = node
 		if node.ID == m.id.ID || node.Name == "" || node.PeerAddr == "" {
 			continue
 		}
@@ -51,13 +51,13 @@ func (m *Member) updatePeers(members consensus.Members) error {
 		}
 		m.transport.SetPeer(node.ID, addr)
 	}
-	if !m.isListed(files[m.id.ID]) {
+	if !m.isListed(byID[m.id.ID]) {
 		return nil
 	}
 	last := uint64(0)
 	m.machine.View(func(st *store.Store) { last = ctl.LastID(st, nil, members) })
 	for id := range m.roster.Peers() {
-		if id <= last && files[id] == nil && !ctl.IsMember(members, id) { // nodes with higher ids may have joined after this node's state
+		if id <= last && byID[id] == nil && !ctl.IsMember(members, id) { // nodes with higher ids may have joined after this node's state
 			m.transport.RemovePeer(id)
 			if err := m.roster.Drop(id); err != nil {
 				return err

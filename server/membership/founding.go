@@ -87,7 +87,7 @@ func (f *foundingBarrier) complete() error {
 			return err
 		}
 	}
-	if err := f.runs.Update(func(p *datadir.RunRecords) { p.Founded = true }); err != nil {
+	if err := f.runs.Update(func(r *datadir.RunRecords) { r.Founded = true }); err != nil {
 		return err
 	}
 	f.founded.Store(true)

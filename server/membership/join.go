@@ -187,33 +187,33 @@ func (m *Member) requestJoinAt(ctx context.Context, addr string, r *doozerpb.Joi
 }
 
 // joinedIdentity returns the identity that the cluster has assigned to this node.
-func joinedIdentity(r *doozerpb.JoinRequest, a *doozerpb.JoinResponse) *datadir.Identity {
+func joinedIdentity(r *doozerpb.JoinRequest, resp *doozerpb.JoinResponse) *datadir.Identity {
 	return &datadir.Identity{
-		Format: datadir.IdentityFormat, Name: r.Name, ID: a.GetId(), Addresses: map[string]string{r.Name: r.PeerAddr},
-		Incarnation: hex.EncodeToString(r.Incarnation), Bootstrap: hex.EncodeToString(a.GetBootstrapId()), First: a.GetFirstVoters(),
+		Format: datadir.IdentityFormat, Name: r.Name, ID: resp.GetId(), Addresses: map[string]string{r.Name: r.PeerAddr},
+		Incarnation: hex.EncodeToString(r.Incarnation), Bootstrap: hex.EncodeToString(resp.GetBootstrapId()), First: resp.GetFirstVoters(),
 	}
 }
 
 // saveJoin saves the identity of a node that was admitted, and the members in the response.
-func (m *Member) saveJoin(id *datadir.Identity, a *doozerpb.JoinResponse) error {
+func (m *Member) saveJoin(id *datadir.Identity, resp *doozerpb.JoinResponse) error {
 	peers := map[uint64]datadir.KnownPeer{}
-	spare := &datadir.RejoinInfo{Identity: id}
-	for _, p := range a.GetMembers() {
+	info := &datadir.RejoinInfo{Identity: id}
+	for _, p := range resp.GetMembers() {
 		if p.GetId() != id.ID {
 			peers[p.GetId()] = datadir.KnownPeer{Name: p.GetName(), Said: p.GetPeerAddr(), Now: p.GetPeerAddr()}
 		}
 		if p.GetName() != id.Name && p.GetAddr() != "" {
-			spare.Members = append(spare.Members, p.GetAddr())
+			info.Members = append(info.Members, p.GetAddr())
 		}
 	}
 	if !id.Valid() || len(peers) == 0 {
-		return fmt.Errorf("--join: the cluster sent an invalid response: %v", a)
+		return fmt.Errorf("--join: the cluster sent an invalid response: %v", resp)
 	}
 	// Write the identity last: it completes the join.
 	if err := datadir.SaveRoster(m.cfg.DataDir, peers); err != nil {
 		return err
 	}
-	if err := spare.Save(m.cfg.DataDir); err != nil {
+	if err := info.Save(m.cfg.DataDir); err != nil {
 		return err
 	}
 	if err := id.Save(m.cfg.DataDir); err != nil {

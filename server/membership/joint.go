@@ -13,8 +13,8 @@ import (
 // progress for a while, since every change passes through this state.
 func (m *Member) UnfinishedChange() string {
 	names := map[uint64]string{}
-	for _, f := range m.nodes() {
-		names[f.ID] = f.Name
+	for _, n := range m.nodes() {
+		names[n.ID] = n.Name
 	}
 	return describeJoint(m.consensus.Members(), m.consensus.Status(), names)
 }

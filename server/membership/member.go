@@ -28,8 +28,9 @@ import (
 type Config struct {
 	Name, DataDir, Cluster, Join, Version string
 	Heartbeat, ElectionTimeout, SwapAfter time.Duration
-	// History and Volatile are the settings of the store that this node asks for.
-	History  int64
+	// History is the number of revs that this node asks the store to keep.
+	History int64
+	// Volatile has the globs whose rewrites it asks the store not to keep; see store.Config.
 	Volatile string
 
 	// Addrs has the node's addresses. Open may set missing ones. They must be complete
@@ -48,9 +49,9 @@ type Config struct {
 	Fail func(error)
 }
 
-// Member is a node as a member of its cluster. It implements server.Members. See the
-// package comment for the order of its first calls, which set its fields. After them, it
-// is safe for concurrent use.
+// Member is this node's view of its cluster: it decides which peers to accept, and whether the node
+// may stay. It implements server.Members. See the package comment for the order of its first calls,
+// which set its fields. After them, it is safe for concurrent use.
 type Member struct {
 	cfg Config
 	log *slog.Logger
@@ -63,26 +64,26 @@ type Member struct {
 	createdStore bool // a new store of one node begins
 
 	// Set by BeginRun.
-	participated   bool // the node voted or stored entries before this run
-	authorizer     *peerAuthorizer
-	founding       *foundingBarrier
-	rivals         *rivalChecker
-	refusals       *refusalTracker
-	verifier       *hashVerifier
-	clocks         *clockMonitor
-	controllerLoop *controllerLoop
-	registrar      *registrar
+	participated   bool             // the node voted or stored entries before this run
+	authorizer     *peerAuthorizer  // accepts or refuses peers
+	founding       *foundingBarrier // holds a new node back until its cluster is founded
+	rivals         *rivalChecker    // looks for other timelines
+	refusals       *refusalTracker  // stops the node if its peers refuse it
+	verifier       *hashVerifier    // compares the state with that of the peers
+	clocks         *clockMonitor    // compares the clock with those of the voters
+	controllerLoop *controllerLoop  // changes the members while the node leads
+	registrar      *registrar       // writes the node's files in /ctl
 
-	machine   *state.Machine       // set by Claim
+	machine   *state.Machine       // set by ClaimTimeline
 	transport *transport.Transport // set by Connect
 	consensus *consensus.Node      // set by Attach
 
 	rejoinInfoMu sync.Mutex
 	rejoinInfo   *datadir.RejoinInfo // as last saved by this process; guarded by rejoinInfoMu
 
-	founded       atomic.Bool   // the node takes part in consensus; see founding
+	founded       atomic.Bool   // the node takes part in consensus; see foundingBarrier
 	hasData       atomic.Bool   // HasData has returned true
-	peersChanged  chan struct{} // wakes follow
+	peersChanged  chan struct{} // wakes followNodes
 	snapshotBytes byteCounter   // of the latest snapshot from a leader, as they arrive
 }
 
@@ -128,7 +129,7 @@ func (m *Member) flags() datadir.Flags {
 // Identity returns the identity of the node's data directory.
 func (m *Member) Identity() *datadir.Identity { return m.id }
 
-// Runs returns the past of the node's data directory.
+// Runs returns the record of the runs of the node's data directory.
 func (m *Member) Runs() *datadir.RunTracker { return m.runs }
 
 // BeginRun records this start of the node. voters lists the voters in its checkpoint.
@@ -150,7 +151,7 @@ func (m *Member) BeginRun(voters []uint64, participated bool) error {
 	return nil
 }
 
-// Attach gives m the node's consensus, which was opened with Raft and the hooks of m.
+// Attach gives m the node's consensus, which was opened with RaftTransport and the hooks of m.
 func (m *Member) Attach(c *consensus.Node) { m.consensus = c }
 
 // Start starts the transport, and adds the goroutines of m to group. They return when ctx
@@ -212,8 +213,8 @@ func (m *Member) NotReady() string {
 func (m *Member) AwaitsVote() bool {
 	now := m.consensus.Members()
 	voters := slices.Concat(now.Voters, now.Outgoing)
-	return slices.ContainsFunc(m.nodes(), func(f *ctl.Node) bool {
-		return f.Name == m.id.Name && f.ID < m.id.ID && slices.Contains(voters, f.ID)
+	return slices.ContainsFunc(m.nodes(), func(n *ctl.Node) bool {
+		return n.Name == m.id.Name && n.ID < m.id.ID && slices.Contains(voters, n.ID)
 	})
 }
 

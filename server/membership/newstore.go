@@ -13,7 +13,7 @@ import (
 )
 
 // memberCallWait is the time that a node waits for calls from the members of a
-// cluster before it creates a new store. Members dial a lost peer at least every
+// cluster before it creates a new store. Members dial a disconnected peer at least every
 // 500 ms (transport.Limits.MaxBackoff).
 const memberCallWait = 1500 * time.Millisecond
 

@@ -44,6 +44,7 @@ func (m *Member) Connect(lis *ports.Port) (_ *transport.Transport, err error) {
 // RaftTransport returns the transport for consensus. It sends nothing until the cluster is founded.
 func (m *Member) RaftTransport() consensus.Transport { return raftTransport{m} }
 
+// raftTransport implements consensus.Transport. It drops messages until the cluster is founded.
 type raftTransport struct{ *Member }
 
 func (t raftTransport) Send(msgs []*raftpb.Message) {

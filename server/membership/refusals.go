@@ -188,7 +188,7 @@ func (m *Member) failRemoved(reason string) {
 	if reason != "" {
 		err = fmt.Errorf("%w: %s", datadir.ErrRemoved, reason)
 	}
-	if werr := m.runs.Update(func(f *datadir.RunRecords) { f.Removed = err.Error() }); werr != nil {
+	if werr := m.runs.Update(func(r *datadir.RunRecords) { r.Removed = err.Error() }); werr != nil {
 		m.log.Error("can't save that this node was removed", "err", werr)
 	}
 	m.cfg.Fail(err)
@@ -197,9 +197,9 @@ func (m *Member) failRemoved(reason string) {
 // failDamaged stops a node whose log has lost synced entries. Its next start treats the
 // data directory as damaged.
 func (m *Member) failDamaged(err error) {
-	werr := m.runs.Update(func(f *datadir.RunRecords) {
-		f.Lost = err.Error()
-		f.Damaged = true
+	werr := m.runs.Update(func(r *datadir.RunRecords) {
+		r.Lost = err.Error()
+		r.Damaged = true
 	})
 	if werr != nil {
 		m.log.Error("can't mark this data directory as damaged", "err", werr)
@@ -210,7 +210,7 @@ func (m *Member) failDamaged(err error) {
 // failUnusable stops the node and marks its data directory as unusable, because it
 // lacks data that the cluster relies on.
 func (m *Member) failUnusable(err error) {
-	if werr := m.runs.Update(func(f *datadir.RunRecords) { f.Lost = err.Error() }); werr != nil {
+	if werr := m.runs.Update(func(r *datadir.RunRecords) { r.Lost = err.Error() }); werr != nil {
 		m.log.Error("can't mark this data directory as unusable", "err", werr)
 	}
 	m.cfg.Fail(err)

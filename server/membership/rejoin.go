@@ -186,24 +186,24 @@ func (m *Member) joinAsSuccessor(old *datadir.Identity) error {
 	return m.saveJoin(id, resp)
 }
 
-// saveRejoinInfo keeps spare.json up to date with the client addresses in files. Only the
-// goroutine of follow calls it.
-func (m *Member) saveRejoinInfo(files []*ctl.Node) error {
+// saveRejoinInfo keeps spare.json up to date with the client addresses in nodes. Only the
+// goroutine of followNodes calls it.
+func (m *Member) saveRejoinInfo(nodes []*ctl.Node) error {
 	m.rejoinInfoMu.Lock()
 	defer m.rejoinInfoMu.Unlock()
 	var addrs []string
-	for _, f := range files {
-		if f.Name != m.id.Name && f.Addr != "" {
-			addrs = append(addrs, f.Addr)
+	for _, n := range nodes {
+		if n.Name != m.id.Name && n.Addr != "" {
+			addrs = append(addrs, n.Addr)
 		}
 	}
 	if m.rejoinInfo != nil && slices.Equal(addrs, m.rejoinInfo.Members) {
 		return nil
 	}
-	spare, err := datadir.SaveRejoinInfo(m.cfg.DataDir, m.id, addrs)
+	info, err := datadir.SaveRejoinInfo(m.cfg.DataDir, m.id, addrs)
 	if err != nil {
 		return err
 	}
-	m.rejoinInfo = spare
+	m.rejoinInfo = info
 	return nil
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// rivalChecker are the nodes of other timelines of this node's cluster. It applies the rules
-// of package timeline: before the first node of a new timeline serves, it asks the
-// former nodes, and a node that meets a newer timeline exits for good.
+// rivalChecker looks for rivals: nodes of other timelines of this node's cluster. It applies the
+// rules of package timeline. Before the first node of a new timeline serves, it asks the former
+// nodes, and a node that meets a newer timeline exits for good.
 type rivalChecker struct {
 	*Member
 	warning atomic.Pointer[string] // a warning that names the rivals that serve; nil if unknown
@@ -33,10 +33,12 @@ func (r *rivalChecker) self() *timeline.Node {
 	}
 }
 
-// ClaimTimeline gives m the node's state, and returns nil when the node may serve it. Only the first
-// node of a new timeline has to ask its rivals. lis, its client port, is open already, so other
-// claimants find this node. Nodes that are still loading their data accept connections, and
-// answer later.
+// ClaimTimeline gives m the node's state, and returns nil when the node may serve it. Only the
+// first node of a new timeline has to ask its rivals for that.
+//
+// lis is the node's client port. It is open before the node asks, so a rival that claims the
+// cluster at the same time finds this node. Nodes that are still loading their data accept
+// connections, and answer later.
 func (m *Member) ClaimTimeline(machine *state.Machine, lis *ports.Port) error {
 	m.machine = machine
 	r := m.rivals
@@ -49,8 +51,8 @@ func (m *Member) ClaimTimeline(machine *state.Machine, lis *ports.Port) error {
 	started := time.Now()
 	for {
 		rivals := r.ask(context.Background())
-		patient := time.Since(started) < timeline.ClaimTimeout
-		switch step, addr := timeline.NextClaimStep(rivals, patient); step {
+		waitForUnclear := time.Since(started) < timeline.ClaimTimeout
+		switch step, addr := timeline.NextClaimStep(rivals, waitForUnclear); step {
 		case timeline.Serve:
 			for addr, rival := range rivals {
 				if rival.State == timeline.RivalUnclear {

@@ -31,7 +31,7 @@ const announceEvery = 10 * time.Second
 // for good, and logs where the difference is.
 type hashVerifier struct {
 	*Member
-	// mismatches receives comparisons in which this node was outvoted.
+	// mismatches receives the comparisons in which this node was outvoted.
 	mismatches chan hashMismatch
 	// voters holds the ids of the nodes whose majority decides.
 	voters atomic.Pointer[[]uint64]
@@ -91,7 +91,7 @@ func (v *hashVerifier) record(node, index uint64, rev int64, hash uint64) {
 	if peer := outvoted(votes, mine, len(voters)); peer != 0 {
 		select {
 		case v.mismatches <- hashMismatch{index, peer, mine, at[peer]}:
-		default: // one suspect is enough
+		default: // one mismatch is enough
 		}
 	}
 }
@@ -147,9 +147,9 @@ func (v *hashVerifier) quarantine(ctx context.Context, s hashMismatch) {
 	reason := fmt.Sprintf("at log index %d this node is at rev %d with hash %016x, a majority at rev %d with hash %016x",
 		s.index, s.ours.rev, s.ours.hash, s.theirs.rev, s.theirs.hash)
 	v.machine.SetQuarantine(reason)
-	err := v.runs.Update(func(f *datadir.RunRecords) {
-		f.Quarantined = true
-		f.Lost = "the node was quarantined: " + reason + "; start it with an empty directory and --join"
+	err := v.runs.Update(func(r *datadir.RunRecords) {
+		r.Quarantined = true
+		r.Lost = "the node was quarantined: " + reason + "; start it with an empty directory and --join"
 	})
 	if err != nil {
 		v.log.Error("can't save the quarantine: don't start this node on its data directory again", "err", err)

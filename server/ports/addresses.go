@@ -31,42 +31,42 @@ func DialAddr(given string, lis net.Listener) string {
 // node's address in --cluster. A node that joined, a single node that others may
 // join, and a node that has moved to another machine derive it from their client port
 // instead.
-func (n Network) ChoosePeerListen(o *address.NodeAddrs, id *datadir.Identity, cluster string) {
+func (n Network) ChoosePeerListen(addrs *address.NodeAddrs, id *datadir.Identity, cluster string) {
 	own := id.Addresses[id.Name]
 	joined := id.Joined() && !id.Inherited
 	if joined {
-		_ = n.ListenAsFirstMember(o, cluster, id.Name) // the list was parsed before
+		_ = n.ListenAsFirstMember(addrs, cluster, id.Name) // the list was parsed before
 	}
-	moved := (id.Ready || id.Inherited) && o.PeerListen == "" && n.isElsewhere(own)
-	if o.Listen != DefaultListen && (moved || joined || cluster == "" && len(id.Members) == 1) {
-		o.DerivePeers()
+	moved := (id.Ready || id.Inherited) && addrs.PeerListen == "" && n.isElsewhere(own)
+	if addrs.Listen != DefaultListen && (moved || joined || cluster == "" && len(id.Members) == 1) {
+		addrs.DerivePeers()
 	}
-	o.PeerListen = cmp.Or(o.PeerListen, own)
+	addrs.PeerListen = cmp.Or(addrs.PeerListen, own)
 }
 
 // ListenAsFirstMember sets the PeerListen of a node that joins or has joined, if it
 // is missing. It uses the address that --cluster has for the node's name, unless
 // that belongs to another machine.
-func (n Network) ListenAsFirstMember(o *address.NodeAddrs, cluster, name string) error {
-	if cluster == "" || o.PeerListen != "" {
+func (n Network) ListenAsFirstMember(addrs *address.NodeAddrs, cluster, name string) error {
+	if cluster == "" || addrs.PeerListen != "" {
 		return nil
 	}
 	members, err := address.ParseCluster(cluster)
 	if addr := address.ByName(members)[name]; addr != "" && !n.isElsewhere(addr) {
-		o.PeerListen = addr
+		addrs.PeerListen = addr
 	}
 	return err
 }
 
-// Advertise sets the addresses in o that flags leave open. clients and peers are the
+// Advertise sets the addresses in addrs that flags leave open. clients and peers are the
 // addresses of the listeners.
-func (n Network) Advertise(o *address.NodeAddrs, id *datadir.Identity, cluster, clients, peers string) {
-	o.Advertise = cmp.Or(o.Advertise, clients)
-	h := address.ClusterEntry{Given: id.Addresses[id.Name], Listened: id.Listened, PeersDialIt: id.Dialled(), FlagIsSet: cluster != ""}
-	if o.AdvertisePeers(h, peers) {
+func (n Network) Advertise(addrs *address.NodeAddrs, id *datadir.Identity, cluster, clients, peers string) {
+	addrs.Advertise = cmp.Or(addrs.Advertise, clients)
+	entry := address.ClusterEntry{Given: id.Addresses[id.Name], Listened: id.Listened, PeersDialIt: id.Dialled(), FlagIsSet: cluster != ""}
+	if addrs.AdvertisePeers(entry, peers) {
 		n.Log.Warn("--peer-listen has changed, but the other nodes still dial this node's address in --cluster; "+
 			"if that does not lead here, add --peer-advertise HOST:PORT",
-			"address", h.Given, "peer-listen", o.PeerListen, "was", cmp.Or(h.Listened, h.Given))
+			"address", entry.Given, "peer-listen", addrs.PeerListen, "was", cmp.Or(entry.Listened, entry.Given))
 	}
 }
 
@@ -82,10 +82,10 @@ func (n Network) isElsewhere(addr string) bool {
 
 // WarnLoopback warns if a node of a cluster on several machines advertises a
 // loopback address to clients.
-func (n Network) WarnLoopback(o *address.NodeAddrs, id *datadir.Identity) {
+func (n Network) WarnLoopback(addrs *address.NodeAddrs, id *datadir.Identity) {
 	elsewhere := slices.ContainsFunc(slices.Collect(maps.Values(id.Addresses)), func(addr string) bool { return !address.IsLoopback(addr) })
-	if elsewhere && address.IsLoopback(o.Advertise) {
+	if elsewhere && address.IsLoopback(addrs.Advertise) {
 		n.Log.Warn("clients on other machines can't reach this node, which advertises a loopback address; "+
-			"add --listen HOST:PORT or --advertise HOST:PORT", "clients", o.Advertise)
+			"add --listen HOST:PORT or --advertise HOST:PORT", "clients", addrs.Advertise)
 	}
 }

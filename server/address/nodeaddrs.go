@@ -78,7 +78,8 @@ func (addrs *NodeAddrs) PeerAddrIfMember() string {
 	return net.JoinHostPort(Host(addrs.Listen), strconv.Itoa(port))
 }
 
-// ClusterEntry describes the peer address of a node that has a data directory.
+// ClusterEntry describes a node's own peer address in --cluster, as its data directory remembers
+// it.
 type ClusterEntry struct {
 	// Given is the node's address in --cluster. It may lead to the node through a
 	// forwarded port.
@@ -96,17 +97,17 @@ type ClusterEntry struct {
 // the address in --cluster. listens, the address of the listener, is used if
 // --cluster is missing too, or if the node used to listen at Given and now has
 // another --peer-listen. AdvertisePeers reports whether the choice is a guess.
-func (addrs *NodeAddrs) AdvertisePeers(h ClusterEntry, listens string) (guess bool) {
+func (addrs *NodeAddrs) AdvertisePeers(entry ClusterEntry, listens string) (guess bool) {
 	if addrs.PeerAdvertise != "" {
 		return false
 	}
-	addrs.PeerAdvertise = h.Given
-	before := cmp.Or(h.Listened, h.Given)
+	addrs.PeerAdvertise = entry.Given
+	before := cmp.Or(entry.Listened, entry.Given)
 	switch {
-	case h.PeersDialIt && addrs.PeerListen == before:
+	case entry.PeersDialIt && addrs.PeerListen == before:
 		return false
-	case !h.PeersDialIt, !h.FlagIsSet, reaches(h.Given, before):
-		addrs.PeerAdvertise = WithHost(listens, addrs.Advertise, h.Given)
+	case !entry.PeersDialIt, !entry.FlagIsSet, reaches(entry.Given, before):
+		addrs.PeerAdvertise = WithHost(listens, addrs.Advertise, entry.Given)
 		return false
 	}
 	return true

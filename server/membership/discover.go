@@ -27,7 +27,7 @@ var errUnreachable = errors.New("another node can't reach this one")
 // node has no contact with a leader and is not connected to all peers, it asks its
 // connected peers and the addresses in --join for the addresses of all nodes. It
 // then dials these nodes as peers. That way, both sides authenticate each other and
-// learn the other's address. seek returns when ctx is done.
+// learn the other's address. discoverPeers returns when ctx is done.
 func (m *Member) discoverPeers(ctx context.Context) {
 	var given []string
 	if m.cfg.Join != "" {
@@ -67,8 +67,8 @@ func (m *Member) discoverPeers(ctx context.Context) {
 			m.log.Warn("no other node answers at its known address; if they have moved, add --join HOST:PORT with the client address of one of them")
 		}
 		for i, err := range errs {
-			late := errors.Is(err, errUnreachable)
-			if err == nil || ctx.Err() != nil || logged[targets[i]+err.Error()] || late && attempts < discoveryAttempts || !late && i >= len(given) {
+			unreachable := errors.Is(err, errUnreachable)
+			if err == nil || ctx.Err() != nil || logged[targets[i]+err.Error()] || unreachable && attempts < discoveryAttempts || !unreachable && i >= len(given) {
 				continue
 			}
 			logged[targets[i]+err.Error()] = true
@@ -144,7 +144,7 @@ func (m *Member) learnFrom(ctx context.Context, addr string) error {
 func (m *Member) sameCluster(r *doozerpb.WhoResponse) error {
 	own := m.id.BootstrapID()
 	id, theirs := r.GetHeader().GetNode(), r.GetHeader().GetClusterId()
-	is := hexOf(r.GetIncarnation())
+	theirIncarnation := hexOf(r.GetIncarnation())
 	recorded, ok := m.readFile(ctl.Path(id, "incarnation"))
 	switch {
 	case len(r.GetBootstrapId()) == 0:
@@ -153,7 +153,7 @@ func (m *Member) sameCluster(r *doozerpb.WhoResponse) error {
 		return errors.New("the node there belongs to a cluster with other members")
 	case m.isOtherCluster(theirs):
 		return fmt.Errorf("the node there belongs to cluster %x, this node to cluster %x", theirs, m.clusterID())
-	case ok && recorded != is || m.incarnations.Has(id) && !m.incarnations.Matches(id, is):
+	case ok && recorded != theirIncarnation || m.incarnations.Has(id) && !m.incarnations.Matches(id, theirIncarnation):
 		return fmt.Errorf("the node there has another data directory than node %s had before", m.roster.Name(id))
 	}
 	return nil

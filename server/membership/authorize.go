@@ -28,8 +28,8 @@ type peerAuthorizer struct {
 // authorize accepts or refuses a peer, based on its hello. Until the cluster is
 // founded, it accepts any plausible peer. The transport calls it again for all
 // peers when the cluster is founded.
-func (pa *peerAuthorizer) authorize(h *peerpb.Hello, by credentials.AuthInfo) error {
-	if err := pa.checkKey(h, by); err != nil {
+func (pa *peerAuthorizer) authorize(h *peerpb.Hello, auth credentials.AuthInfo) error {
+	if err := pa.checkKey(h, auth); err != nil {
 		return err
 	}
 	own := pa.id.BootstrapID()
@@ -73,7 +73,7 @@ func (pa *peerAuthorizer) authorize(h *peerpb.Hello, by credentials.AuthInfo) er
 
 // checkKey returns an error unless the caller has the key of the peer that its hello
 // names.
-func (pa *peerAuthorizer) checkKey(h *peerpb.Hello, by credentials.AuthInfo) error {
+func (pa *peerAuthorizer) checkKey(h *peerpb.Hello, auth credentials.AuthInfo) error {
 	if pa.cfg.Keys == nil {
 		return nil
 	}
@@ -81,7 +81,7 @@ func (pa *peerAuthorizer) checkKey(h *peerpb.Hello, by credentials.AuthInfo) err
 	if p.Name == "" {
 		p = datadir.KnownPeer{Name: h.GetName(), Now: h.GetPeerAddr()}
 	}
-	return pa.cfg.Keys.CheckPeer(by, p.Name, address.Host(p.Addr()))
+	return pa.cfg.Keys.CheckPeer(auth, p.Name, address.Host(p.Addr()))
 }
 
 // tooOldError returns the error for a peer that does not report the runs of its data directory.
@@ -101,21 +101,21 @@ func (pa *peerAuthorizer) checkConnected(id uint64) error {
 }
 
 // checkPeer decides whether a peer still has the data directory that it had before,
-// and saves its current run. open is the hello of another process with the same id
+// and saves its current run. connected is the hello of another process with the same id
 // that has a stream open to this node, or nil.
-func (pa *peerAuthorizer) checkPeer(id uint64, name string, incarnation []byte, of *peerpb.Past, open *peerpb.Hello) error {
+func (pa *peerAuthorizer) checkPeer(id uint64, name string, incarnation []byte, runs *peerpb.Past, connected *peerpb.Hello) error {
 	if err := pa.checkIncarnation(id, name, incarnation); err != nil {
 		return pa.reportTrouble(id, err)
 	}
-	is := hexOf(incarnation)
-	if run, forgotten := pa.runs.CheckPeer(id, is, of); forgotten {
+	theirIncarnation := hexOf(incarnation)
+	if run, forgotten := pa.runs.CheckPeer(id, theirIncarnation, runs); forgotten {
 		return pa.reportTrouble(id, fmt.Errorf("node %s uses an older copy of its data directory, or a copy that another process uses too: %w; %s",
 			name, &transport.MissingRunError{Number: run.Run, ID: uint64(run.ID)}, remedyOldCopy))
 	}
-	if err := pa.duplicates.check(id, name, of, open); err != nil {
+	if err := pa.duplicates.check(id, name, runs, connected); err != nil {
 		return err
 	}
-	if err := pa.runs.RecordPeer(id, is, of); err != nil {
+	if err := pa.runs.RecordPeer(id, theirIncarnation, runs); err != nil {
 		// The disk of this node may be full. That must not keep a restarted peer
 		// out of the cluster.
 		pa.log.Error("can't save the latest run of a peer", "peer", id, "err", err)
@@ -135,10 +135,10 @@ func (pa *peerAuthorizer) reportTrouble(id uint64, err error) error {
 // the one at first contact. A node without its old data has forgotten its votes and
 // acknowledged entries, so it must not return under the old id.
 func (pa *peerAuthorizer) checkIncarnation(id uint64, name string, incarnation []byte) error {
-	lost := fmt.Errorf("node %s: the data directory was emptied or replaced; "+
+	replaced := fmt.Errorf("node %s: the data directory was emptied or replaced; "+
 		"mount the disk of the node's last run, or empty the directory and start with --join %s", name, pa.cfg.Addrs.Advertise)
 	if recorded, ok := pa.readFile(ctl.Path(id, "incarnation")); ok && recorded != hexOf(incarnation) {
-		return lost
+		return replaced
 	}
 	same, err := pa.incarnations.Check(id, incarnation)
 	if err != nil {
@@ -146,39 +146,39 @@ func (pa *peerAuthorizer) checkIncarnation(id uint64, name string, incarnation [
 		return fmt.Errorf("%w: %v", transport.ErrTryAgain, err)
 	}
 	if !same {
-		return lost
+		return replaced
 	}
 	return nil
 }
 
 // authorizeUnknown accepts or refuses a caller that is not a known peer. The caller
 // was either just admitted or removed.
-func (pa *peerAuthorizer) authorizeUnknown(h *peerpb.Hello, by credentials.AuthInfo) error {
+func (pa *peerAuthorizer) authorizeUnknown(h *peerpb.Hello, auth credentials.AuthInfo) error {
 	own := pa.id.BootstrapID()
 	if !pa.founded.Load() || !bytes.Equal(h.GetBootstrapId(), own[:]) {
-		return pa.authorize(h, by)
+		return pa.authorize(h, auth)
 	}
-	if err := pa.checkKey(h, by); err != nil {
+	if err := pa.checkKey(h, auth); err != nil {
 		return err
 	}
 	if pa.isOtherCluster(h.GetClusterId()) {
 		return fmt.Errorf("node %s belongs to cluster %x, this one to cluster %x", h.GetName(), h.GetClusterId(), pa.clusterID())
 	}
 	var last uint64
-	var files []*ctl.Node
+	var nodes []*ctl.Node
 	var why string
 	pa.machine.View(func(st *store.Store) {
-		files = ctl.Nodes(st)
-		last = ctl.LastID(st, files, pa.consensus.Members())
+		nodes = ctl.Nodes(st)
+		last = ctl.LastID(st, nodes, pa.consensus.Members())
 		why = ctl.RemovalReason(st, h.GetFrom())
 	})
 	listed := false
-	for _, f := range files {
-		if f.ID == h.GetFrom() {
-			pa.updatePeer(f.ID, f.Name, f.PeerAddr)
+	for _, n := range nodes {
+		if n.ID == h.GetFrom() {
+			pa.updatePeer(n.ID, n.Name, n.PeerAddr)
 			return nil
 		}
-		listed = listed || f.ID == pa.id.ID && pa.isListed(f)
+		listed = listed || n.ID == pa.id.ID && pa.isListed(n)
 	}
 	if h.GetFrom() > last || !listed {
 		return fmt.Errorf("%w: node %d is not known here yet", transport.ErrTryAgain, h.GetFrom())
@@ -210,10 +210,10 @@ func newDuplicateDetector() *duplicateDetector {
 // check refuses a process that calls while another process with the same id has a
 // stream open. The refusal is temporary at first, and final if the other process is
 // still connected after duplicateAfter.
-func (d *duplicateDetector) check(id uint64, name string, of *peerpb.Past, open *peerpb.Hello) error {
+func (d *duplicateDetector) check(id uint64, name string, runs *peerpb.Past, connected *peerpb.Hello) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	now, other := lastRun(of), lastRun(open.GetPast())
+	now, other := lastRun(runs), lastRun(connected.GetPast())
 	if now == 0 || other == 0 || now == other {
 		delete(d.since, id)
 		return nil
