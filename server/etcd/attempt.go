@@ -25,11 +25,11 @@ type attempt struct {
 	ctx    context.Context
 	permit access.Permit
 	held   memoryUse
-	room   *quota.Reservation // covers held; may be nil
+	room   *quota.Reservation // the memory that is reserved for held; may be nil
 
-	// The outcome depends on these.
+	// The outcome depends on these, so they become the conditions of the commit.
 	files          map[string]*client.File // must be unchanged; nil if missing
-	requiredLeases []string                // leases that must exist
+	requiredLeases []string                // paths of the leases that must exist
 	requiredFiles  []string                // other files that must exist
 	ranges         []keyRange              // must be unchanged
 
@@ -38,7 +38,7 @@ type attempt struct {
 	attribution *attribution // nil means that the caller makes the change, with its rights
 }
 
-// memoryUse counts the keys that an attempt holds, and the values of its response.
+// memoryUse counts the keys that an attempt holds in memory, and the values of its response.
 type memoryUse struct{ keys, keyBytes, valueBytes int64 }
 
 // change is a put or a deletion of a key.
@@ -59,7 +59,7 @@ func (s *Server) author() string { return "node " + s.cfg.Name }
 // errNeedsRoom is the error of an attempt that must drop what it has read, and wait for memory.
 var errNeedsRoom = errors.New("the node has no memory for the response")
 
-// charge counts a key of the given length that a holds.
+// charge counts the memory of a key of the given length.
 func (a *attempt) charge(length int) error {
 	a.held.keys++
 	a.held.keyBytes += int64(length)
@@ -128,7 +128,7 @@ func (a *attempt) readKey(key []byte) (*mvccpb.KeyValue, error) {
 	return keyValue(key, f), err
 }
 
-// lookUp is like key for any dependence. What the outcome doesn't depend on may have changed by
+// lookUp is like readKey for any dependence. What the outcome doesn't depend on may have changed by
 // the time of the commit.
 func (a *attempt) lookUp(key []byte, d dependence) (*mvccpb.KeyValue, error) {
 	if d == onContents {
@@ -165,13 +165,14 @@ func (a *attempt) readKeys(r keyRange, d dependence) ([]*mvccpb.KeyValue, error)
 	return kvs, err
 }
 
-// planWrite plans c, but not the updates of the lists of leases.
+// planWrite adds c to the transaction, but leaves the lists of leases alone.
 func (a *attempt) planWrite(c change) {
 	a.changes = append(a.changes, c)
 	a.ops = append(a.ops, client.Op{Path: etcdfile.Path(c.key), Value: c.value, Del: c.del})
 }
 
-// planChange plans c, and moves its key from the old lease's list to the new lease's.
+// planChange adds c to the transaction, and moves its key from the old lease's list to the new
+// lease's.
 func (a *attempt) planChange(c change) error {
 	a.planWrite(c)
 	old := c.old.GetLease()

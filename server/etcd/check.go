@@ -76,11 +76,11 @@ func (e *txnEffects) authorize(p access.Permit) error {
 	return nil
 }
 
-// checkTxn returns the effects of r, or the error with which etcd rejects it. Each list of
-// r may have room entries.
-func checkTxn(r *pb.TxnRequest, room int) (all txnEffects, err error) {
-	room -= max(len(r.Compare), len(r.Success), len(r.Failure))
-	if room < 0 {
+// checkTxn returns the effects of r, or the error with which etcd rejects it. maxOps limits the
+// length of each list of r. A nested transaction gets what remains of it.
+func checkTxn(r *pb.TxnRequest, maxOps int) (all txnEffects, err error) {
+	maxOps -= max(len(r.Compare), len(r.Success), len(r.Failure))
+	if maxOps < 0 {
 		return all, rpctypes.ErrGRPCTooManyOps
 	}
 	for _, c := range r.Compare {
@@ -93,7 +93,7 @@ func checkTxn(r *pb.TxnRequest, room int) (all txnEffects, err error) {
 	for _, ops := range [...][]*pb.RequestOp{r.Success, r.Failure} {
 		var branch txnEffects
 		for _, op := range ops {
-			e, err := checkOp(op, room)
+			e, err := checkOp(op, maxOps)
 			if err != nil {
 				return all, err
 			}
@@ -111,13 +111,13 @@ func checkTxn(r *pb.TxnRequest, room int) (all txnEffects, err error) {
 	return all, nil
 }
 
-func checkOp(op *pb.RequestOp, room int) (e txnEffects, err error) {
+func checkOp(op *pb.RequestOp, maxOps int) (e txnEffects, err error) {
 	get := op.GetRequestRange()
 	put := op.GetRequestPut()
 	del := op.GetRequestDeleteRange()
 	switch {
 	case op.GetRequestTxn() != nil:
-		e, err = checkTxn(op.GetRequestTxn(), room)
+		e, err = checkTxn(op.GetRequestTxn(), maxOps)
 		e.linearizable = true
 	case op.GetRequest() == nil:
 		err = rpctypes.ErrGRPCKeyNotFound

@@ -55,8 +55,9 @@ func (a *attempt) checkSize(cmd *store.Command) error {
 	return nil
 }
 
-// rangeStems returns the beginnings of the paths of all keys in a.ranges. The first attempt has
-// one for each range. A conflict may be due to a neighbor of the range, so later ones have more.
+// rangeStems returns stems, that is, beginnings of paths, that cover all keys in a.ranges. The
+// first attempt has one stem for each range. That may also cover neighbors of the range, which can
+// cause a conflict. So later attempts have more and longer stems.
 func (a *attempt) rangeStems() []string {
 	if len(a.ranges) > store.MaxConds {
 		return []string{etcdfile.KeyDir}

@@ -8,10 +8,10 @@
 //
 // # Transactions
 //
-// A revision of etcd is a rev of doozer, and the store counts the versions. The server reads
-// the keys of a request, decides all branches itself, and commits one transaction. That has a
-// condition on each file and directory on which the decisions depend. After a conflict the
-// server starts again.
+// Each key is a file. A revision of etcd is a rev of doozer, and the store counts the versions. The
+// server reads the keys of a request, decides all branches itself, and commits one transaction.
+// That has a condition on each file and directory on which the decisions depend. After a conflict
+// the server starts again.
 //
 // A plain put depends on nothing, so puts of one key share a commit. A request that writes,
 // and compares or deletes a range, needs the range to be unchanged for the time of one commit.
@@ -19,10 +19,10 @@
 //
 // # Leases
 //
-// A put with a lease has the condition that the lease's file exists, and adds the key to
-// the lease's list in the same transaction. The list may also have keys that have since left
-// the lease: only a key's message records its current lease. A keep-alive rewrites the
-// lease's file.
+// A lease is a file, and has a list of its keys: a directory with a file for each. A put with a
+// lease has the condition that the lease's file exists, and adds the key to the list in the same
+// transaction. The list may also have keys that have since left the lease: only the message of a
+// key's last write records its current lease. A keep-alive rewrites the lease's file.
 //
 // A revocation has two steps. The first deletes the lease's file, so that the list can't
 // grow. The second deletes the keys and the list. Whoever finds a list without its lease

@@ -25,7 +25,8 @@ type leaseTimers struct {
 	outageEnd  time.Time // end of the last outage
 }
 
-// leaseTimer is the timer of a lease. If rev is 0, the lease is deleted but may still have keys.
+// leaseTimer is the state of one lease in leaseTimers. If rev is 0, the lease is deleted but may
+// still have keys.
 type leaseTimer struct {
 	lease
 	rev      int64     // of the last keep-alive

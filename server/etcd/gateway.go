@@ -97,7 +97,7 @@ var (
 // newGateway returns the server for calls as JSON, /version and the health probes.
 func (s *Server) newGateway() *http.Server {
 	mux := http.NewServeMux()
-	route := func(service, name string, serve func(x *gatewayCall)) {
+	route := func(service, name string, serve func(gc *gatewayCall)) {
 		for _, path := range routes[name] {
 			h := func(w http.ResponseWriter, r *http.Request) { s.serveJSON(w, r, "/"+service+"/"+name, serve) }
 			mux.HandleFunc("POST /v3/"+path, h)
@@ -106,10 +106,10 @@ func (s *Server) newGateway() *http.Server {
 	}
 	for _, service := range services {
 		for _, m := range service.Methods {
-			route(service.ServiceName, m.MethodName, func(x *gatewayCall) { x.unary(m.Handler) })
+			route(service.ServiceName, m.MethodName, func(gc *gatewayCall) { gc.unary(m.Handler) })
 		}
 		for _, m := range service.Streams {
-			route(service.ServiceName, m.StreamName, func(x *gatewayCall) { x.stream(m.Handler) })
+			route(service.ServiceName, m.StreamName, func(gc *gatewayCall) { gc.stream(m.Handler) })
 		}
 	}
 	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) {
@@ -160,23 +160,23 @@ func (s *Server) serveJSON(w http.ResponseWriter, r *http.Request, method string
 	if header := r.Header.Get("Authorization"); header != "" {
 		md.Set("authorization", bearer(header))
 	}
-	x := &gatewayCall{s: s, method: method, w: w, r: r, ctx: metadata.NewIncomingContext(r.Context(), md)}
-	x.client = transfer.NewResponse(r.Context(), w, w, sendTimeout)
+	gc := &gatewayCall{s: s, method: method, w: w, r: r, ctx: metadata.NewIncomingContext(r.Context(), md)}
+	gc.client = transfer.NewResponse(r.Context(), w, w, sendTimeout)
 	if r.Header.Get("Origin") != "" { // any web page could write through a browser on this machine
-		x.fail(noEnvelope, status.Error(codes.PermissionDenied, "the etcd port does not serve browsers; use doozer's web port"))
+		gc.fail(noEnvelope, status.Error(codes.PermissionDenied, "the etcd port does not serve browsers; use doozer's web port"))
 		return
 	}
 	if err := s.awaitOpen(); err != nil {
 		s.countCall(method, err)
-		x.fail(noEnvelope, err)
+		gc.fail(noEnvelope, err)
 		return
 	}
-	x.room = s.admission.NewReservation(x.ctx)
-	defer x.room.Release()
-	x.ctx = quota.WithReservation(x.ctx, x.room)
-	x.hold = s.admission.ShareOf(x.ctx).NewRequestHold()
-	defer x.hold.Release()
-	serve(x)
+	gc.room = s.admission.NewReservation(gc.ctx)
+	defer gc.room.Release()
+	gc.ctx = quota.WithReservation(gc.ctx, gc.room)
+	gc.hold = s.admission.ShareOf(gc.ctx).NewRequestHold()
+	defer gc.hold.Release()
+	serve(gc)
 }
 
 func (gc *gatewayCall) unary(handler grpc.MethodHandler) {
@@ -210,7 +210,7 @@ func (gc *gatewayCall) stream(handler grpc.StreamHandler) {
 	}
 }
 
-// readBody reads all requests, after the gate has admitted the caller.
+// readBody reads all requests, after the caller was admitted.
 func (gc *gatewayCall) readBody() error {
 	limit := int64(2 * maxMessage) // values are in base64
 	if slices.Contains(publicMethods, gc.method) {

@@ -115,8 +115,8 @@ func (r keyRange) split(prefix []byte) (inside []string, across [][]byte) {
 	return slices.Compact(inside), across
 }
 
-// stemOutside returns a short stem of key, which is outside r, that no key of r has. It returns "" if
-// no such stem exists. r must not be single.
+// stemOutside returns a short stem of key, which is outside r, that no key of r has. It returns ""
+// if no such stem exists. r must not be single.
 func (r keyRange) stemOutside(key []byte) string {
 	bound := r.end
 	if bytes.Compare(key, r.key) < 0 {

@@ -84,7 +84,7 @@ func (a *attempt) readLeaseList(id int64, limit int) ([]client.File, error) {
 	return list, nil
 }
 
-// useLease is like lease, for a caller that renews or revokes the lease.
+// useLease is like readLease, for a caller that renews or revokes the lease.
 func (a *attempt) useLease(id int64) (lease, *client.File, error) {
 	l, f, err := a.readLease(id)
 	if err != nil {
@@ -200,7 +200,7 @@ func (s *Server) LeaseKeepAlive(out pb.Lease_LeaseKeepAliveServer) error {
 
 // renew rewrites a lease. The response has no TTL if the lease does not exist.
 func (s *Server) renew(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse, error) {
-	if s.admission.Permit(ctx).Limit() > 0 { // the gate doesn't count keep-alives, but each is a write
+	if s.admission.Permit(ctx).Limit() > 0 { // rate limits don't count keep-alives, but each is a write
 		if err := sleep.For(ctx, s.timers.untilNextRenewal(id)); err != nil {
 			return nil, err
 		}

@@ -80,8 +80,8 @@ const (
 	// sendTimeout is the time after which a stream or response that the client does not
 	// read is ended. Clients resume their watches.
 	sendTimeout = 30 * time.Second
-	// watchHandoverTimeout is the time for which a stream of watches may delay the stop of the server,
-	// to prepare them for another node.
+	// watchHandoverTimeout is the time for which a stream of watches may delay the stop of the
+	// server, to prepare them for another node.
 	watchHandoverTimeout = 250 * time.Millisecond
 	// idleTimeout is the time after which an idle HTTP connection is closed.
 	idleTimeout = 2 * time.Minute
@@ -117,7 +117,7 @@ const (
 	maxGlobKey = 1000
 )
 
-// identityUsage counts a resource for each identity. Its owner guards it.
+// identityUsage counts a resource for each identity. Its owner must hold a lock.
 type identityUsage struct {
 	limit, total int
 	of           map[string]int

@@ -24,7 +24,7 @@ const (
 	http2Preface = "PRI"
 )
 
-// accept passes each connection to its branch, until the listener is closed.
+// accept passes each connection to the listener for its protocol, until the listener is closed.
 func (s *Server) accept(forGRPC, forHTTP *muxListener) {
 	var conns atomic.Int64
 	for {
@@ -62,7 +62,7 @@ func (s *Server) accept(forGRPC, forHTTP *muxListener) {
 	}
 }
 
-// handshake prepares c for a branch, and reports which.
+// handshake performs the TLS handshake of c, if it has one, and reports whether c uses gRPC.
 func (s *Server) handshake(c *conn) (isGRPC bool, err error) {
 	raw := c.Conn
 	release := context.AfterFunc(s.serving, func() { raw.Close() })
@@ -104,7 +104,7 @@ func (s *Server) startTLS(c *conn) (*tls.ConnectionState, error) {
 // conn is a connection to the port.
 type conn struct {
 	net.Conn
-	r       *bufio.Reader // has the bytes that begins has read
+	r       *bufio.Reader // has the bytes that beginsWith has read
 	onClose func()
 	info    credentials.AuthInfo
 	secure  bool
@@ -143,7 +143,7 @@ func usesTLS(ctx context.Context) bool {
 	return p.LocalAddr.(localAddr).secure
 }
 
-// passthroughCredentials is the credentials of gRPC for connections whose handshake is complete.
+// passthroughCredentials tells gRPC the result of a handshake that is already complete.
 type passthroughCredentials struct {
 	credentials.TransportCredentials
 }

@@ -21,8 +21,8 @@ func (s *Server) followNode(ctx context.Context) {
 			continue
 		}
 		s.term.Store(s.cfg.Raft().Term)
-		if latest := s.cfg.Fresh.ConfirmedAt(); !latest.Equal(confirmed) {
-			confirmed = latest
+		if newest := s.cfg.Fresh.ConfirmedAt(); !newest.Equal(confirmed) {
+			confirmed = newest
 			s.expireLeases(ctx, revocations)
 		}
 		if s.timers.hasAny() { // the pause of an idle node would look like an outage

@@ -77,7 +77,7 @@ func storeError(err *store.Error) error {
 // allKeys matches the files of all keys.
 var allKeys, _ = store.CompileGlob(etcdfile.KeyDir + "**")
 
-// storeSummary describes the node's state at one moment.
+// storeSummary has the rev and the size of the node's state at one moment.
 type storeSummary struct {
 	rev             int64
 	fileCount, size int64 // of the whole store

@@ -26,7 +26,7 @@ func (s *Server) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb
 	end.author = who
 	rev, err := s.finishRevocation(ctx, r.ID, end)
 	if err != nil {
-		return nil, rpctypes.ErrGRPCTimeout // any other error would deny the revocation
+		return nil, rpctypes.ErrGRPCTimeout // any other error would say that nothing was revoked
 	}
 	return &pb.LeaseRevokeResponse{Header: s.header(rev)}, nil
 }

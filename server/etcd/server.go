@@ -45,23 +45,26 @@ type Config struct {
 	Surplus func(limit int)
 	// TLS configures the connections that begin with a handshake.
 	TLS *tls.Config
-	// Identify returns what a connection has proved, for Gate. state is nil without TLS.
+	// Identify returns what a connection has proved, for Admission. state is nil without TLS.
 	Identify func(remote net.Addr, state *tls.ConnectionState) credentials.AuthInfo
-	// Admission is that of the node's client port.
+	// Admission is the controller of the node's client port.
 	Admission *admission.Controller
 	Limits    quota.Limits
 	// Store is a client with all rights that uses only this node.
 	Store *client.Client
-	// Name is the name of the node. The port reads keys from State, and writes them through Node.
-	Name  string
+	// Name is the name of the node.
+	Name string
+	// State is where the port reads the keys.
 	State *state.Machine
-	Node  Node
+	// Node commits the port's writes.
+	Node Node
 	// HasData reports whether State has the cluster's data, however old.
 	HasData func() bool
 	// Fresh knows whether the node is up to date.
 	Fresh *freshness.Tracker
-	// Raft returns the status of the node, and DBSize the size of its checkpoint in bytes.
-	Raft            func() consensus.Status
+	// Raft returns the status of the node.
+	Raft func() consensus.Status
+	// DBSize returns the size of its checkpoint in bytes.
 	DBSize          func() int64
 	ElectionTimeout time.Duration
 	Metrics         prometheus.Registerer
@@ -171,7 +174,7 @@ func Start(cfg Config) *Server {
 	forGRPC := newMuxListener(cfg.Listener)
 	forHTTP := newMuxListener(cfg.Listener)
 	s.wg.Go(func() { s.accept(forGRPC, forHTTP) })
-	s.wg.Go(func() { _ = s.grpc.Serve(forGRPC) }) // a branch fails only when it is closed
+	s.wg.Go(func() { _ = s.grpc.Serve(forGRPC) }) // a muxListener fails only when it is closed
 	s.wg.Go(func() { _ = s.http.Serve(forHTTP) })
 	s.wg.Go(s.openWhenCaughtUp)
 	s.wg.Go(s.openWhenLeaderless)
@@ -240,7 +243,7 @@ func (s *Server) Stop(ctx context.Context) {
 	s.wg.Wait()
 }
 
-// tap runs when the headers of a gRPC call arrive. It moves etcd's token to where the gate
+// tap runs when the headers of a gRPC call arrive. It moves etcd's token to where package admission
 // looks for it.
 func (s *Server) tap(ctx context.Context, info *tap.Info) (context.Context, error) {
 	tokens := slices.Concat(info.Header.Get(rpctypes.TokenFieldNameGRPC), info.Header.Get("authorization"))
@@ -256,12 +259,12 @@ func (s *Server) tap(ctx context.Context, info *tap.Info) (context.Context, erro
 	return ctx, nil
 }
 
-// bearer returns a token as the gate expects it. etcd's clients send it without a scheme.
+// bearer returns a token as package admission expects it. etcd's clients send it without a scheme.
 func bearer(token string) string {
 	return "Bearer " + cmp.Or(admission.Token(token), token)
 }
 
-// call runs a unary method, if the gate admits the caller.
+// call runs a unary method, if the caller is admitted.
 func (s *Server) call(ctx context.Context, method string, run func(context.Context) (any, error)) (any, error) {
 	if err := s.checkLeader(ctx); err != nil {
 		s.countCall(method, err)
@@ -319,7 +322,7 @@ func (s *Server) callStream(srv any, st grpc.ServerStream, method string, run gr
 	return err
 }
 
-// convertRefusal converts the gate's refusal of a caller.
+// convertRefusal converts the error with which package admission has refused a caller.
 func (s *Server) convertRefusal(ctx context.Context, err error) error {
 	switch code := status.Code(err); {
 	case code == codes.ResourceExhausted:

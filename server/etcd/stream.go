@@ -19,7 +19,8 @@ type stream[Res any] struct {
 	out  chan queuedResponse[Res]
 }
 
-// queuedResponse is a response on its way to the handler's goroutine. If res is nil, nothing is sent.
+// queuedResponse is a response on its way to the handler's goroutine. If res is nil, nothing is
+// sent.
 type queuedResponse[Res any] struct {
 	res   *Res
 	grant *quota.Grant // covers the memory of res; may be nil
@@ -50,7 +51,7 @@ func (st *stream[Res]) sendWith(res *Res, grant *quota.Grant) {
 }
 
 // serveBidi runs serve for a call, and sends its responses. requests is closed when the client
-// has no more of them, or the call ends. relay returns when serve does, or when the call
+// has no more of them, or the call ends. serveBidi returns when serve does, or when the call
 // fails. A blocked Recv returns only after that, so it is Stop that waits for the goroutines.
 // When the server stops, serve has the time grace for its last responses.
 func serveBidi[Req, Res any](s *Server, call grpc.BidiStreamingServer[Req, Res], grace time.Duration, serve func(*stream[Res], <-chan *Req)) error {

@@ -78,10 +78,11 @@ type txn struct {
 	*attempt
 	streamed    bool
 	completions []func() error      // the steps that complete the response
-	filled      []*pb.RangeResponse // that these steps fill
-	// For those steps, after is the rev of the commit, and before is the preceding rev.
-	// Without a change, they are equal.
-	revBefore, revAfter int64
+	filled      []*pb.RangeResponse // the responses that these steps fill
+	// revBefore is the rev before the commit. Without a change, it equals revAfter.
+	revBefore int64
+	// revAfter is the rev of the commit. Both are set before the completions run.
+	revAfter int64
 }
 
 // complete completes the response of a transaction that has taken effect at rev.
@@ -99,12 +100,13 @@ func (t *txn) complete(rev int64) error {
 		}
 	}
 	if err != nil && committed {
-		return rpctypes.ErrGRPCTimeout // any other error would deny the commit
+		return rpctypes.ErrGRPCTimeout // any other error would say that nothing was written
 	}
 	return err
 }
 
-// runCompletions runs the steps that complete the response. If one fails, it drops what they have read.
+// runCompletions runs the steps that complete the response. If one fails, it drops what they have
+// read.
 func (t *txn) runCompletions() error {
 	before := t.held
 	for _, step := range t.completions {

@@ -40,13 +40,14 @@ type watchStream struct {
 	ended chan struct{} // wakes serve after a watch has ended
 }
 
-// chanMutex may be held during a call to the node. Waiting for a sync.Mutex would stop the
-// simulated time of package doozertest, and the call might never return.
+// chanMutex is a mutex that may be held during a call to the node. Waiting for a sync.Mutex would
+// stop the simulated time of package doozertest, and the call might never return.
 type chanMutex chan struct{}
 
 func (m chanMutex) Lock()   { m <- struct{}{} }
 func (m chanMutex) Unlock() { <-m }
 
+// watch is one watch of a watchStream.
 type watch struct {
 	*pb.WatchCreateRequest
 	keys         keyRange
@@ -285,7 +286,7 @@ func (ws *watchStream) cancel(w *watch, res *pb.WatchResponse) {
 	sleep.Wake(ws.ended)
 }
 
-// handleError handles an error of w.
+// handleError cancels w if the history has dropped its next event. Any other error ends the call.
 func (ws *watchStream) handleError(w *watch, err error) {
 	if late, ok := errors.AsType[*client.TooLateError](err); ok {
 		ws.cancel(w, &pb.WatchResponse{CompactRevision: late.Oldest + 1})
