@@ -1,9 +1,11 @@
 // Package access (internal to doozer) implements the access rules. It does not depend on
 // connections or requests.
 //
-// A Table has the rules of one state of the tree, and gives each Caller a Permit. Only this
-// package can create a Permit that grants rights, and the functions that read the tree or
-// build commands require one. All types are immutable and safe for concurrent use.
+// Each identity, that is, each named client, has a rule: a text file below /ctl/access. A Table has
+// the rules of one state of the tree, and gives each Caller a Permit. The Check methods of a Permit
+// return nil if the caller has a right. Only this package can create a Permit that grants rights,
+// and the functions that read the tree or build commands require one. All types are immutable and
+// safe for concurrent use.
 //
 // # Rules
 //
@@ -24,7 +26,7 @@
 // lines that begin with # are ignored. The order of the lines does not matter.
 //
 // An except line that matches a directory also excepts all files below it. A read or
-// write line with the name of a directory does not, so Check rejects it if it is new.
+// write line with the name of a directory does not, so CheckCommand rejects it if it is new.
 // Only in an except line does /**/ also match a single slash, as in git.
 //
 // An invalid file grants no rights. If two files have the same key, callers with

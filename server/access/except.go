@@ -29,7 +29,7 @@ func (p Permit) HidesDir(dir string) (all, some bool) {
 	return all, some
 }
 
-// CheckWholeGlob is like Find, but returns an error if the caller's rule may except a file
+// CheckWholeGlob is like CheckGlob, but returns an error if the caller's rule may except a file
 // that g matches.
 func (p Permit) CheckWholeGlob(g *store.Glob) *store.Error {
 	err := p.CheckGlob(g)
@@ -69,8 +69,8 @@ func within(path, dir string) bool {
 // content. The safe reading depends on the line. An exception includes the files below
 // the directory. A right does not, so a new line of this kind is rejected.
 
-// expandExceptions returns all readings of the exceptions, followed by globs of the files below their
-// matches.
+// expandExceptions returns all readings of the exceptions, followed by globs of the files below
+// their matches.
 func expandExceptions(except []*store.Glob) []*store.Glob {
 	globs := slices.Clone(except)
 	for _, g := range except {

@@ -85,9 +85,9 @@ func (e *Expiry) lifetimeFlag() string {
 // Due returns the credentials that expire soon, in order of their expiry times. One that
 // has expired remains in the list until the rule has a later one of its kind.
 func (r *Rule) Due(now time.Time) (list []Expiry) {
-	for proof, until := range r.Until {
-		kind, _, _ := strings.Cut(proof, " ")
-		e := Expiry{Identity: r.Name, Kind: kind, Issued: r.issued[proof], Until: until, Expired: !until.After(now)}
+	for credential, until := range r.Until {
+		kind, _, _ := strings.Cut(credential, " ")
+		e := Expiry{Identity: r.Name, Kind: kind, Issued: r.issued[credential], Until: until, Expired: !until.After(now)}
 		outlasts := func(other string) bool {
 			t, expires := r.Until[other]
 			return strings.HasPrefix(other, kind+" ") && (!expires || t.After(until))

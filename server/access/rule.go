@@ -31,14 +31,18 @@ type Rule struct {
 	// Credentials are the key, token and cert lines, with a single space: "key
 	// sha256:...".
 	Credentials []string
-	// Until has the expiry times of the Proofs that expire.
+	// Until has the expiry times of the Credentials that expire.
 	Until map[string]time.Time
-	// Read and Write are globs. Files that match Write may also be read. Neither
-	// includes the files that match Except, or that are below a match.
-	Read, Write, Except []*store.Glob
-	// Locks are globs of the names of locks that the identity may hold. Session
-	// permits sessions without locks.
-	Locks   []string
+	// Read has the globs of the files that the identity may read.
+	Read []*store.Glob
+	// Write has the globs of the files that it may write, and also read.
+	Write []*store.Glob
+	// Except has the globs of files that Read and Write don't include. Files below a match are
+	// excepted too.
+	Except []*store.Glob
+	// Locks are globs of the names of locks that the identity may hold.
+	Locks []string
+	// Session permits sessions without locks.
 	Session bool
 	// Admin grants all rights. Only admins can change rules.
 	Admin bool
@@ -46,9 +50,9 @@ type Rule struct {
 	// no limit.
 	Limit int
 
-	issued   map[string]time.Time // of the Proofs that follow a line of IssuedLine
+	issued   map[string]time.Time // of the Credentials that follow a line of IssuedLine
 	locks    []lockFiles          // of Locks
-	excepted []*store.Glob        // Except, after widen
+	excepted []*store.Glob        // Except, after expandExceptions
 	// neverExcepted are the readable files to which Except does not apply.
 	neverExcepted []*store.Glob
 }
@@ -162,8 +166,8 @@ func (r *Rule) parseCredential(word, value, until string) error {
 	if err := checkCredential(word, value); err != nil {
 		return err
 	}
-	proof := word + " " + value
-	r.Credentials = append(r.Credentials, proof)
+	credential := word + " " + value
+	r.Credentials = append(r.Credentials, credential)
 	if until == "" {
 		return nil
 	}
@@ -174,7 +178,7 @@ func (r *Rule) parseCredential(word, value, until string) error {
 	if r.Until == nil {
 		r.Until = map[string]time.Time{}
 	}
-	r.Until[proof] = t
+	r.Until[credential] = t
 	return nil
 }
 
@@ -203,13 +207,13 @@ func HashToken(token string) string {
 // Text returns the rule in the format that Parse reads.
 func (r *Rule) Text() string {
 	var b strings.Builder
-	for _, p := range r.Credentials {
-		if t, ok := r.issued[p]; ok {
+	for _, credential := range r.Credentials {
+		if t, ok := r.issued[credential]; ok {
 			b.WriteString(IssuedLine(t))
 		}
-		word, value, _ := strings.Cut(p, " ")
+		word, value, _ := strings.Cut(credential, " ")
 		fmt.Fprintf(&b, "%-6s %s", word, value)
-		if t, ok := r.Until[p]; ok {
+		if t, ok := r.Until[credential]; ok {
 			b.WriteString(" until " + t.Format(time.RFC3339))
 		}
 		b.WriteByte('\n')

@@ -50,9 +50,9 @@ func newTable(rev int64, files map[string]string) *Table {
 func (t *Table) add(r *Rule) {
 	t.rules[r.Name] = r
 	t.hasLocks = t.hasLocks || r.hasSessions()
-	for _, p := range r.Credentials {
-		if !slices.Contains(t.owners[p], r.Name) {
-			t.owners[p] = append(t.owners[p], r.Name)
+	for _, credential := range r.Credentials {
+		if !slices.Contains(t.owners[credential], r.Name) {
+			t.owners[credential] = append(t.owners[credential], r.Name)
 		}
 	}
 }
@@ -97,10 +97,10 @@ func (t *Table) CheckChange(ops []store.Op, founder bool) error {
 		next.add(next.rules[name])
 	}
 	for _, name := range changed {
-		for _, p := range next.rules[name].Credentials {
-			if owners := next.owners[p]; len(owners) > 1 {
+		for _, credential := range next.rules[name].Credentials {
+			if owners := next.owners[credential]; len(owners) > 1 {
 				return fmt.Errorf("two rules would have the line %q: %s; it must identify a single caller, so remove it from one of them",
-					p, strings.Join(owners, " and "))
+					credential, strings.Join(owners, " and "))
 			}
 		}
 	}

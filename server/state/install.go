@@ -90,7 +90,7 @@ func (m *Machine) install(stage Stage) error {
 
 // reload builds a new store from the records of from, and returns it. Watches
 // continue from its history, or resync if that begins after the last event that they delivered.
-// The caller holds disk.
+// The caller holds diskMu.
 func (m *Machine) reload(index uint64, from recordSource) (*store.Store, error) {
 	m.loading.Store(true)
 	defer m.loading.Store(false)
@@ -112,17 +112,18 @@ func (m *Machine) reload(index uint64, from recordSource) (*store.Store, error) 
 	}
 	m.setStore(st)
 	m.hashes.last = index
-	follower := m.observer
+	observer := m.observer
 	m.mu.Unlock()
 
 	m.onControlFiles()
-	if follower != nil {
-		follower.Reset(st.Rev())
+	if observer != nil {
+		observer.Reset(st.Rev())
 	}
 	return st, nil
 }
 
-// dropStore lets go of the store, and of the backups and the capture that retain it. The caller holds disk and mu.
+// dropStore lets go of the store, and of the backups and the capture that retain it. The caller
+// holds diskMu and mu.
 func (m *Machine) dropStore() {
 	m.abortBackups()
 	if m.captured != nil {

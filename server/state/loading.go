@@ -18,15 +18,15 @@ import (
 // They must be sorted by key. If restore is not nil, the store begins a new timeline.
 // A damaged history is dropped: see store.Loader.Salvage.
 func LoadRecords(restore *store.Restore, index uint64, from func(add func(k, v []byte) error) error) (*store.Store, error) {
-	p := &recordLoader{l: store.NewLoader(), batch: new(recordBatch)}
+	rl := &recordLoader{l: store.NewLoader(), batch: new(recordBatch)}
 	if restore != nil {
-		p.l = store.NewRestorer(*restore)
+		rl.l = store.NewRestorer(*restore)
 	}
-	if err := from(p.add); err != nil {
-		_ = p.wait() // err is the first error
+	if err := from(rl.add); err != nil {
+		_ = rl.wait() // err is the first error
 		return nil, err
 	}
-	return p.finish(index)
+	return rl.finish(index)
 }
 
 // recordLoader builds a store from records. Three steps take about the same time:
@@ -59,19 +59,19 @@ type recordBatch struct {
 // add adds a record, like store.Loader.Add. An error in the record may be returned
 // later, by another call to add, wait or finish.
 func (rl *recordLoader) add(key, value []byte) error {
-	k := rl.batch
-	k.bytes = append(k.bytes, key...)
-	k.ends = append(k.ends, len(k.bytes))
-	k.bytes = append(k.bytes, value...)
-	k.ends = append(k.ends, len(k.bytes))
-	if len(k.ends) < 2*batchRecords && len(k.bytes) < batchBytes {
+	b := rl.batch
+	b.bytes = append(b.bytes, key...)
+	b.ends = append(b.ends, len(b.bytes))
+	b.bytes = append(b.bytes, value...)
+	b.ends = append(b.ends, len(b.bytes))
+	if len(b.ends) < 2*batchRecords && len(b.bytes) < batchBytes {
 		return nil
 	}
 	if rl.group == nil {
 		rl.start()
 	}
 	select {
-	case rl.batches <- k:
+	case rl.batches <- b:
 	case <-rl.failed:
 		return rl.wait()
 	}
@@ -106,8 +106,8 @@ func (rl *recordLoader) start() {
 
 // decode turns batches into events until batches is closed or ctx is done.
 func (rl *recordLoader) decode(ctx context.Context, batches <-chan *recordBatch, decoded chan<- []*store.Event) error {
-	for k := range batches {
-		events, err := k.events(rl.l)
+	for b := range batches {
+		events, err := b.events(rl.l)
 		if err != nil {
 			return err
 		}
@@ -116,9 +116,9 @@ func (rl *recordLoader) decode(ctx context.Context, batches <-chan *recordBatch,
 		case <-ctx.Done():
 			return nil
 		}
-		k.bytes, k.ends = k.bytes[:0], k.ends[:0]
+		b.bytes, b.ends = b.bytes[:0], b.ends[:0]
 		select {
-		case rl.spare <- k:
+		case rl.spare <- b:
 		default:
 		}
 	}

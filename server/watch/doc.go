@@ -1,4 +1,6 @@
-// Package watch (internal to doozer) notifies clients of changes.
+// Package watch (internal to doozer) notifies clients of changes. A watch names a glob, that is, a
+// pattern of paths, and receives each change of a matching file in the order of the revs. A node
+// has one Hub, which serves all its watches.
 //
 // # Life of an event
 //

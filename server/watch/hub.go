@@ -89,7 +89,7 @@ func (e *sharedEvent) buffer() mem.Buffer {
 	return e.wire
 }
 
-// decoded returns the event for a InProcessStream.
+// decoded returns the event for an InProcessStream.
 func (e *sharedEvent) decoded() *doozerpb.Event {
 	if e.converted.Load() == nil {
 		e.converted.Store(wire.EventOf(e.Event, true))
@@ -196,7 +196,7 @@ func (h *Hub) Reset(rev int64) {
 	h.revs.advance(rev)
 }
 
-// push appends the fresh events of f to the queue and wakes the watch. It appends all
+// push appends the matches of f to the queue and wakes the watch. It appends all
 // events or none, so that a rev is never split. replaced is the result of f.replaced.
 func (s *subscription) push(f *feed, replaced int) {
 	l := s.hub.Limits

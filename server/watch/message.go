@@ -29,44 +29,44 @@ const (
 	fieldToldProgress = 6
 )
 
-// addQueued is like add, for a message of outbox. If x is a read, addQueued performs it.
-func (res *watchesResponse) addQueued(x *message) error {
-	if x.read == nil {
-		return res.add(x)
+// addQueued is like add, for a message of outbox. If m is a read, addQueued performs it.
+func (res *watchesResponse) addQueued(m *message) error {
+	if m.read == nil {
+		return res.add(m)
 	}
 	if !res.set.reserved.Empty() { // the read may wait for memory
 		if err := res.flush(); err != nil {
 			return err
 		}
 	}
-	x = x.read()
-	if x == nil {
+	m = m.read()
+	if m == nil {
 		return nil
 	}
-	return res.add(x)
+	return res.add(m)
 }
 
-// add appends x. If the response would become too large, add sends it first. Each
+// add appends m. If the response would become too large, add sends it first. Each
 // message of a Watch call is a separate response.
-func (res *watchesResponse) add(x *message) error {
+func (res *watchesResponse) add(m *message) error {
 	if res.set.single {
-		return res.set.sendAlone(x)
+		return res.set.sendAlone(m)
 	}
 	ids := 0
-	for _, id := range x.ids {
+	for _, id := range m.ids {
 		ids += protowire.SizeVarint(id)
 	}
-	n := wire.BytesSize(ids) + wire.UintSize(uint64(x.kind)) + wire.UintSize(uint64(x.rev)) + wire.UintSize(uint64(x.progressMs))
-	events := x.eventBytes()
+	n := wire.BytesSize(ids) + wire.UintSize(uint64(m.kind)) + wire.UintSize(uint64(m.rev)) + wire.UintSize(uint64(m.progressMs))
+	events := m.eventBytes()
 	var why []byte
-	if x.err != nil {
+	if m.err != nil {
 		// Can't fail, because all strings were checked for valid UTF-8 when
 		// received.
-		why, _ = proto.Marshal(x.err)
+		why, _ = proto.Marshal(m.err)
 		n += wire.BytesSize(len(why))
 	}
-	if x.grant() != nil {
-		res.set.reserved.UseGrant(x.grant())
+	if m.grant() != nil {
+		res.set.reserved.UseGrant(m.grant())
 	} else if res.size > 0 && res.size+n+events > res.set.hub.Limits.MessageBytes {
 		if err := res.flush(); err != nil {
 			return err
@@ -79,16 +79,16 @@ func (res *watchesResponse) add(x *message) error {
 	head := make([]byte, 0, n+16)
 	head = wire.AppendLen(head, fieldSetTold, n+events)
 	head = wire.AppendLen(head, fieldToldIDs, ids)
-	for _, id := range x.ids {
+	for _, id := range m.ids {
 		head = protowire.AppendVarint(head, id)
 	}
-	head = wire.AppendUint(head, fieldToldKind, uint64(x.kind))
-	head = wire.AppendUint(head, fieldToldRev, uint64(x.rev))
+	head = wire.AppendUint(head, fieldToldKind, uint64(m.kind))
+	head = wire.AppendUint(head, fieldToldRev, uint64(m.rev))
 	head = wire.AppendBytes(head, fieldToldError, why)
-	head = wire.AppendUint(head, fieldToldProgress, uint64(x.progressMs))
-	res.parts = x.appendEvents(append(res.parts, mem.SliceBuffer(head)))
+	head = wire.AppendUint(head, fieldToldProgress, uint64(m.progressMs))
+	res.parts = m.appendEvents(append(res.parts, mem.SliceBuffer(head)))
 	res.size += len(head) + events
-	if alone || x.grant() != nil {
+	if alone || m.grant() != nil {
 		return res.flush() // the room covers no further events
 	}
 	return nil
@@ -121,28 +121,28 @@ func (res *watchesResponse) flush() error {
 	return res.set.stream.SendMsg(&wire.EncodedMessage{Parts: parts})
 }
 
-// sendAlone sends x as a WatchResponse.
-func (ws *watchSet) sendAlone(x *message) error {
-	if x.grant() != nil {
-		ws.reserved.UseGrant(x.grant())
-	} else if err := ws.reserved.Await(ws.ctx, x.eventBytes()); err != nil {
+// sendAlone sends m as a WatchResponse.
+func (ws *watchSet) sendAlone(m *message) error {
+	if m.grant() != nil {
+		ws.reserved.UseGrant(m.grant())
+	} else if err := ws.reserved.Await(ws.ctx, m.eventBytes()); err != nil {
 		return err
 	}
 	head := ws.hub.AppendHeader(make([]byte, 0, 96), wire.FieldWatchHeader)
-	head = wire.AppendUint(head, wire.FieldWatchKind, uint64(x.kind))
-	head = wire.AppendUint(head, wire.FieldWatchRev, uint64(x.rev))
-	head = wire.AppendUint(head, wire.FieldWatchProgress, uint64(x.progressMs))
+	head = wire.AppendUint(head, wire.FieldWatchKind, uint64(m.kind))
+	head = wire.AppendUint(head, wire.FieldWatchRev, uint64(m.rev))
+	head = wire.AppendUint(head, wire.FieldWatchProgress, uint64(m.progressMs))
 	if local, ok := ws.stream.(InProcessStream); ok {
-		m := new(doozerpb.WatchResponse)
-		if err := proto.Unmarshal(head, m); err != nil {
+		decoded := new(doozerpb.WatchResponse)
+		if err := proto.Unmarshal(head, decoded); err != nil {
 			return err
 		}
-		m.Events = x.decodedEvents()
-		return local.SendDecoded(m)
+		decoded.Events = m.decodedEvents()
+		return local.SendDecoded(decoded)
 	}
-	parts := make(mem.BufferSlice, 1, 2+len(x.events))
+	parts := make(mem.BufferSlice, 1, 2+len(m.events))
 	parts[0] = mem.SliceBuffer(head)
-	return ws.stream.SendMsg(&wire.EncodedMessage{Parts: x.appendEvents(parts)})
+	return ws.stream.SendMsg(&wire.EncodedMessage{Parts: m.appendEvents(parts)})
 }
 
 // InProcessStream is implemented by the stream of a Watch call from inside the node. It gets
@@ -183,7 +183,7 @@ func (m *message) appendEvents(parts mem.BufferSlice) mem.BufferSlice {
 	return parts
 }
 
-// decodedEvents returns the events for a InProcessStream.
+// decodedEvents returns the events for an InProcessStream.
 func (m *message) decodedEvents() (events []*doozerpb.Event) {
 	if m.batch != nil {
 		return m.batch.decoded()

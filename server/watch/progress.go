@@ -14,8 +14,8 @@ const (
 	maxCrowdedInterval = 5 * time.Second
 )
 
-// CountStream counts a stream toward Crowding until done is called. The hub counts the
-// streams of watches itself.
+// CountStream counts a stream toward CrowdedProgressInterval until done is called. The hub counts
+// the streams of watches itself.
 func (h *Hub) CountStream() (done func()) {
 	h.streams.Add(1)
 	return func() { h.streams.Add(-1) }
@@ -27,8 +27,8 @@ func (h *Hub) CrowdedProgressInterval() time.Duration {
 	return min(h.uncappedProgressInterval(), maxCrowdedInterval)
 }
 
-// uncappedProgressInterval is Crowding without a limit. It is a whole number of seconds, so that
-// streams share their ticks.
+// uncappedProgressInterval is CrowdedProgressInterval without a limit. It is a whole number of
+// seconds, so that streams share their ticks.
 func (h *Hub) uncappedProgressInterval() time.Duration {
 	streams := h.streams.Load()
 	if streams <= crowdStreams {
@@ -85,20 +85,20 @@ func (ws *watchSet) progressMarks(live []*watcher, now time.Time) []*message {
 	}
 	var list []*message
 	by := map[mark]*message{}
-	for _, m := range live {
-		if !m.isDue(now) {
+	for _, w := range live {
+		if !w.isDue(now) {
 			continue
 		}
-		m.interval = ws.hub.progressInterval(m.req)
-		m.nextProgress = now.Add(m.interval)
-		k := mark{m.cursor, m.progressMs()}
-		x := by[k]
-		if x == nil {
-			x = &message{kind: doozerpb.WatchResponse_PROGRESS, rev: k.rev, progressMs: k.ms}
-			by[k] = x
-			list = append(list, x)
+		w.interval = ws.hub.progressInterval(w.req)
+		w.nextProgress = now.Add(w.interval)
+		k := mark{w.cursor, w.progressMs()}
+		m := by[k]
+		if m == nil {
+			m = &message{kind: doozerpb.WatchResponse_PROGRESS, rev: k.rev, progressMs: k.ms}
+			by[k] = m
+			list = append(list, m)
 		}
-		x.ids = append(x.ids, m.id)
+		m.ids = append(m.ids, w.id)
 	}
 	ws.updateMinInterval()
 	return list
@@ -109,8 +109,8 @@ func (ws *watchSet) updateMinInterval() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.minInterval = ws.hub.Limits.WatchProgress
-	for _, m := range ws.open {
-		ws.minInterval = min(ws.minInterval, m.interval)
+	for _, w := range ws.open {
+		ws.minInterval = min(ws.minInterval, w.interval)
 	}
 }
 

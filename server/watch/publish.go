@@ -75,7 +75,7 @@ func (h *Hub) publish(events []*store.Event) {
 	h.rev.Store(events[len(events)-1].Rev)
 }
 
-// match appends events to the fresh lists of the matching feeds. It returns the events for
+// match appends events to the lists of the matching feeds. It returns the events for
 // which publishVisits was not enough.
 func (h *Hub) match(events []*store.Event) (rest []*store.Event) {
 	var e *store.Event
@@ -134,7 +134,7 @@ func (h *Hub) touch(f *feed) {
 	}
 }
 
-// flush passes the fresh events to the subscriptions.
+// flush passes the matches to the subscriptions.
 func (f *feed) flush() {
 	replaced := f.replaced()
 	for element := f.subs.Front(); element != nil; element = element.Next() {

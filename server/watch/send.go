@@ -59,36 +59,36 @@ func (ws *watchSet) deliver(now time.Time) error {
 	// Load hub.rev first: all changes up to that rev are already in the queues.
 	covered := ws.hub.rev.Load()
 	out, ready := ws.popWork(now)
-	b := watchesResponse{set: ws}
+	res := watchesResponse{set: ws}
 	for i := range out {
-		if err := b.addQueued(&out[i]); err != nil {
+		if err := res.addQueued(&out[i]); err != nil {
 			return err
 		}
 	}
 	live, list := ws.collect(ready, covered)
 	for i := range list {
-		x := &list[i]
-		ws.hub.Counters.Events.Add(uint64(len(x.events) * len(x.ids)))
-		for len(x.events) > 0 {
-			part := *x
-			n := wholeRevs(x.events, ws.hub.Limits.MessageBytes)
-			part.events = x.events[:n]
-			part.rev = x.events[n-1].Rev
-			if err := b.add(&part); err != nil {
+		m := &list[i]
+		ws.hub.Counters.Events.Add(uint64(len(m.events) * len(m.ids)))
+		for len(m.events) > 0 {
+			part := *m
+			n := wholeRevs(m.events, ws.hub.Limits.MessageBytes)
+			part.events = m.events[:n]
+			part.rev = m.events[n-1].Rev
+			if err := res.add(&part); err != nil {
 				return err
 			}
-			x.events = x.events[n:]
+			m.events = m.events[n:]
 		}
 	}
-	for _, x := range ws.progressMarks(live, now) {
-		if err := b.add(x); err != nil {
+	for _, m := range ws.progressMarks(live, now) {
+		if err := res.add(m); err != nil {
 			return err
 		}
 	}
-	err := b.flush()
-	for _, m := range live {
-		m.recycle(m.popped)
-		m.popped = nil
+	err := res.flush()
+	for _, w := range live {
+		w.recycle(w.popped)
+		w.popped = nil
 	}
 	clear(ready)
 	clear(list)
@@ -110,18 +110,18 @@ func (ws *watchSet) popWork(now time.Time) ([]message, []*watcher) {
 		ws.outboxDrained.Notify()
 	}
 	if !now.IsZero() {
-		for _, m := range ws.open {
-			if m.live && !m.queued && m.isDue(now) {
-				m.queued = true
-				ready = append(ready, m)
+		for _, w := range ws.open {
+			if w.live && !w.queued && w.isDue(now) {
+				w.queued = true
+				ready = append(ready, w)
 			}
 		}
 	}
 	n := 0
-	for _, m := range ready {
-		m.queued = false
-		if m.live {
-			ready[n] = m
+	for _, w := range ready {
+		w.queued = false
+		if w.live {
+			ready[n] = w
 			n++
 		}
 	}
@@ -147,43 +147,43 @@ func (ws *watchSet) collect(ready []*watcher, covered int64) (live []*watcher, l
 	if len(ready) > 1 {
 		by = map[eventsKey]int{}
 	}
-	for _, m := range ready {
-		all, events, lagging, err := m.popEvents()
+	for _, w := range ready {
+		all, events, lagging, err := w.popEvents()
 		if err != nil {
-			m.set.closeWatch(m.id, m.toError(err))
+			w.set.closeWatch(w.id, w.toError(err))
 			continue
 		}
 		if lagging {
-			m.startCatchUp()
+			w.startCatchUp()
 			continue
 		}
-		live = append(live, m)
-		m.popped = all
+		live = append(live, w)
+		w.popped = all
 		if len(events) > 0 {
-			m.cursor = events[len(events)-1].Rev
-			k := eventsKey{m.glob.String(), events[0], len(events)}
+			w.cursor = events[len(events)-1].Rev
+			k := eventsKey{w.glob.String(), events[0], len(events)}
 			if i, ok := by[k]; ok {
-				list[i].ids = append(list[i].ids, m.id)
+				list[i].ids = append(list[i].ids, w.id)
 			} else {
 				if by != nil {
 					by[k] = len(list)
 				}
-				list = append(list, message{ids: m.ids, kind: doozerpb.WatchResponse_EVENTS, events: events})
+				list = append(list, message{ids: w.ids, kind: doozerpb.WatchResponse_EVENTS, events: events})
 			}
 		}
-		m.cursor = max(m.cursor, covered)
+		w.cursor = max(w.cursor, covered)
 	}
 	return live, list
 }
 
 // startCatchUp lets w catch up on its own goroutine.
 func (w *watcher) startCatchUp() {
-	t := w.set
-	t.mu.Lock()
+	ws := w.set
+	ws.mu.Lock()
 	w.live = false
 	closed := w.closed
-	t.mu.Unlock()
+	ws.mu.Unlock()
 	if !closed {
-		t.spawn(func() { w.goLive(w.catchUp()) })
+		ws.spawn(func() { w.goLive(w.catchUp()) })
 	}
 }

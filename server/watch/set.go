@@ -45,17 +45,18 @@ type watchSet struct {
 	open map[uint64]*watcher
 	// ready contains the live watches that may have events.
 	ready []*watcher
-	// outbox has messages from other goroutines. room is notified when the sender
-	// empties outbox.
-	outbox        []message
-	outboxSize    int
+	// outbox has messages from other goroutines.
+	outbox []message
+	// outboxSize is their size in bytes.
+	outboxSize int
+	// outboxDrained is notified when the sender empties outbox.
 	outboxDrained sleep.Broadcast
 	// minInterval is the shortest interval between progress marks of any watch.
 	minInterval time.Duration
-	// receiveDone means that no more requests will arrive. err is the reason if it
-	// was an error.
+	// receiveDone means that no more requests will arrive.
 	receiveDone bool
-	err         *doozerpb.Error
+	// err is the reason, if it was an error.
+	err *doozerpb.Error
 	// closed means that the handler is returning, so no more goroutines may start.
 	closed bool
 
@@ -98,31 +99,31 @@ const (
 // Watch serves a Watch call. It returns the error that ended the watch, or nil if
 // the caller canceled it.
 func (h *Hub) Watch(stream grpc.ServerStream, who access.Caller, req *doozerpb.WatchRequest) *doozerpb.Error {
-	t := h.newSet(stream, who)
-	defer t.close()
-	t.single, t.receiveDone = true, true
-	t.openWatches([]*doozerpb.WatchesRequest_Open{{Id: 1, Watch: req}})
-	return t.send()
+	ws := h.newSet(stream, who)
+	defer ws.close()
+	ws.single, ws.receiveDone = true, true
+	ws.openWatches([]*doozerpb.WatchesRequest_Open{{Id: 1, Watch: req}})
+	return ws.send()
 }
 
 // Watches serves a Watches call. It passes a function to run that returns when the
 // caller closes its side of the stream, or soon after Watches has returned.
 func (h *Hub) Watches(stream grpc.BidiStreamingServer[doozerpb.WatchesRequest, doozerpb.WatchesResponse], who access.Caller, run func(func())) *doozerpb.Error {
-	t := h.newSet(stream, who)
-	defer t.close()
-	run(func() { t.receive(stream) })
-	return t.send()
+	ws := h.newSet(stream, who)
+	defer ws.close()
+	run(func() { ws.receive(stream) })
+	return ws.send()
 }
 
 func (h *Hub) newSet(stream grpc.ServerStream, who access.Caller) *watchSet {
-	t := &watchSet{
+	ws := &watchSet{
 		hub: h, who: who, stream: stream, wake: make(chan struct{}, 1),
 		open: map[uint64]*watcher{}, minInterval: h.Limits.WatchProgress,
 		readSlots: make(chan struct{}, maxQueuedReads), reserved: quota.ReservationOf(stream.Context()),
 	}
-	t.ctx, t.cancel = context.WithCancel(stream.Context())
+	ws.ctx, ws.cancel = context.WithCancel(stream.Context())
 	h.streams.Add(1)
-	return t
+	return ws
 }
 
 // receive opens and closes watches until the caller closes its side of the stream.
@@ -157,12 +158,12 @@ func (ws *watchSet) openWatches(list []*doozerpb.WatchesRequest_Open) {
 			return
 		}
 		ws.mu.Unlock()
-		switch m := ws.accept(o); {
-		case m == nil:
-		case m.req.Local:
-			local = append(local, m)
+		switch w := ws.accept(o); {
+		case w == nil:
+		case w.req.Local:
+			local = append(local, w)
 		default:
-			global = append(global, m)
+			global = append(global, w)
 		}
 	}
 	if len(local) > 0 {
@@ -171,8 +172,8 @@ func (ws *watchSet) openWatches(list []*doozerpb.WatchesRequest_Open) {
 	if len(global) > 0 {
 		ws.spawn(func() {
 			if e := ws.hub.ReadIndex(ws.ctx); e != nil {
-				for _, m := range global {
-					ws.closeWatch(m.id, e)
+				for _, w := range global {
+					ws.closeWatch(w.id, e)
 				}
 				return
 			}
@@ -184,60 +185,60 @@ func (ws *watchSet) openWatches(list []*doozerpb.WatchesRequest_Open) {
 // accept registers a watch and returns it for start. If that fails, accept queues
 // the error for the caller and returns nil.
 func (ws *watchSet) accept(o *doozerpb.WatchesRequest_Open) *watcher {
-	m := &watcher{hub: ws.hub, set: ws, id: o.Id, ids: []uint64{o.Id}, req: o.Watch}
-	if m.req == nil {
-		m.req = &doozerpb.WatchRequest{}
+	w := &watcher{hub: ws.hub, set: ws, id: o.Id, ids: []uint64{o.Id}, req: o.Watch}
+	if w.req == nil {
+		w.req = &doozerpb.WatchRequest{}
 	}
-	m.interval = ws.hub.progressInterval(m.req)
-	m.nextProgress = ws.hub.Now().Add(m.interval)
-	m.ctx, m.cancel = context.WithCancel(ws.ctx)
-	e := m.parse()
-	if e == nil && m.req.Local && ws.hub.CheckLocal != nil {
+	w.interval = ws.hub.progressInterval(w.req)
+	w.nextProgress = ws.hub.Now().Add(w.interval)
+	w.ctx, w.cancel = context.WithCancel(ws.ctx)
+	e := w.parse()
+	if e == nil && w.req.Local && ws.hub.CheckLocal != nil {
 		e = ws.hub.CheckLocal()
 	}
 	if e == nil {
-		e = ws.reserve(m)
+		e = ws.reserve(w)
 	}
 	if e != nil {
-		m.cancel()
+		w.cancel()
 		ws.fail(o.Id, e)
 		return nil
 	}
-	return m
+	return w
 }
 
 // reserve checks the rate limit and share of the caller's identity, and then calls
 // add.
-func (ws *watchSet) reserve(m *watcher) *doozerpb.Error {
+func (ws *watchSet) reserve(w *watcher) *doozerpb.Error {
 	permit := ws.hub.Machine.Permit(ws.who)
-	m.share = ws.hub.Shares.Of(permit)
-	if !ws.single { // the gate has counted a Watch call
-		if e := m.share.CheckRate(permit.Limit()); e != nil {
+	w.share = ws.hub.Shares.Of(permit)
+	if !ws.single { // package admission has counted a Watch call
+		if e := w.share.CheckRate(permit.Limit()); e != nil {
 			return e
 		}
 	}
-	if e := reserveWatch(m.share, m.glob); e != nil {
+	if e := reserveWatch(w.share, w.glob); e != nil {
 		return e
 	}
-	e := ws.add(m)
+	e := ws.add(w)
 	if e != nil {
-		releaseWatch(m.share, m.glob)
+		releaseWatch(w.share, w.glob)
 	}
 	return e
 }
 
-// add adds m to the open watches.
-func (ws *watchSet) add(m *watcher) *doozerpb.Error {
+// add adds w to the open watches.
+func (ws *watchSet) add(w *watcher) *doozerpb.Error {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	switch {
 	case ws.closed:
 		return wire.Stopping() // the caller will not receive it
-	case m.id == 0 || ws.open[m.id] != nil:
-		return wire.Errorf(doozerpb.Code_BAD_REQUEST, "watch id %d is 0 or already open", m.id)
+	case w.id == 0 || ws.open[w.id] != nil:
+		return wire.Errorf(doozerpb.Code_BAD_REQUEST, "watch id %d is 0 or already open", w.id)
 	}
-	ws.open[m.id] = m
-	ws.minInterval = min(ws.minInterval, m.interval)
+	ws.open[w.id] = w
+	ws.minInterval = min(ws.minInterval, w.interval)
 	return nil
 }
 
@@ -259,23 +260,23 @@ func (ws *watchSet) spawn(fn func()) {
 // only a progress mark starts on this goroutine, any other on a goroutine of its
 // own.
 func (ws *watchSet) start(list []*watcher) {
-	for _, m := range list {
-		sub := ws.hub.subscribe(m.onWake, false, m.glob)
+	for _, w := range list {
+		sub := ws.hub.subscribe(w.onWake, false, w.glob)
 		ws.mu.Lock()
-		m.sub = sub
-		closed := m.closed
+		w.sub = sub
+		closed := w.closed
 		ws.mu.Unlock()
 		if closed {
 			sub.close()
 			continue
 		}
-		if !m.req.Local {
-			sub.onCutOff(func(e *doozerpb.Error) { ws.closeWatch(m.id, e) })
+		if !w.req.Local {
+			sub.onCutOff(func(e *doozerpb.Error) { ws.closeWatch(w.id, e) })
 		}
-		if m.req.Snapshot || m.req.From > 0 {
-			ws.spawn(func() { m.goLive(m.start()) })
+		if w.req.Snapshot || w.req.From > 0 {
+			ws.spawn(func() { w.goLive(w.start()) })
 		} else {
-			m.goLive(m.start())
+			w.goLive(w.start())
 		}
 	}
 }
@@ -315,8 +316,8 @@ func (ws *watchSet) lockForMessage(ctx context.Context) error {
 }
 
 // appendMessage adds a message to outbox. The caller holds ws.mu.
-func (ws *watchSet) appendMessage(x message, size int) {
-	ws.outbox = append(ws.outbox, x)
+func (ws *watchSet) appendMessage(m message, size int) {
+	ws.outbox = append(ws.outbox, m)
 	ws.outboxSize += size
 	ws.signal()
 }
@@ -327,14 +328,14 @@ func (w *watcher) goLive(err error) {
 		w.set.closeWatch(w.id, w.toError(err))
 		return
 	}
-	t := w.set
-	t.mu.Lock()
+	ws := w.set
+	ws.mu.Lock()
 	if !w.closed {
 		w.live = true
 		w.enqueue()
 	}
-	t.mu.Unlock()
-	t.signal()
+	ws.mu.Unlock()
+	ws.signal()
 }
 
 // enqueue adds w to ready, unless it is already there. The caller holds
@@ -348,29 +349,29 @@ func (w *watcher) enqueue() {
 
 // onWake is called by the hub when w's queue has events or w is lagging.
 func (w *watcher) onWake() {
-	t := w.set
-	t.mu.Lock()
+	ws := w.set
+	ws.mu.Lock()
 	if w.live {
 		w.enqueue()
 	}
-	t.mu.Unlock()
-	t.signal()
+	ws.mu.Unlock()
+	ws.signal()
 }
 
 // closeWatch closes a watch. If e is not nil, it is sent to the caller.
 func (ws *watchSet) closeWatch(id uint64, e *doozerpb.Error) {
 	ws.mu.Lock()
-	m := ws.open[id]
-	if m == nil {
+	w := ws.open[id]
+	if w == nil {
 		ws.mu.Unlock()
 		return
 	}
 	delete(ws.open, id)
-	m.closed, m.live = true, false
-	sub := m.sub
+	w.closed, w.live = true, false
+	sub := w.sub
 	ws.mu.Unlock()
-	m.cancel()
-	releaseWatch(m.share, m.glob)
+	w.cancel()
+	releaseWatch(w.share, w.glob)
 	if sub != nil {
 		sub.close()
 	}

@@ -15,12 +15,12 @@ type Stepper struct{ set *watchSet }
 
 // NewStepper returns a Stepper for a Watches call. Deliver sends to stream.
 func (h *Hub) NewStepper(stream grpc.ServerStream) *Stepper {
-	t := h.newSet(stream, access.OpenCaller(""))
-	t.manual = true
-	return &Stepper{t}
+	ws := h.newSet(stream, access.OpenCaller(""))
+	ws.manual = true
+	return &Stepper{ws}
 }
 
-// NewSingleStepper is Step for a Watch call. It starts the watch at this node's current
+// NewSingleStepper is NewStepper for a Watch call. It starts the watch at this node's current
 // rev, without asking a majority even if the request is not local, and sends the
 // first messages.
 func (h *Hub) NewSingleStepper(stream grpc.ServerStream, req *doozerpb.WatchRequest) (*Stepper, *doozerpb.Error) {

@@ -34,8 +34,10 @@ type watcher struct {
 	share  *quota.Share       // share that the watch counts against while it is open
 
 	// Guarded by watchSet.mu.
-	sub                  *subscription // nil until the watch starts
-	live, queued, closed bool
+	sub    *subscription // nil until the watch starts
+	live   bool          // the sender serves it from its queue
+	queued bool          // it is in watchSet.ready
+	closed bool          // closeWatch has ended it
 
 	// All changes up to cursor that the caller asked for were delivered.
 	cursor int64
@@ -128,7 +130,7 @@ func (w *watcher) start() error {
 // popEvents empties the queue. The result all has the popped events, and events has
 // only the ones with revs above cursor. catchUp or a snapshot may already have
 // delivered the earlier events, because the queue fills while they read. Pass all
-// to recycle after use. popEvents calls permitted, and returns its error. It does
+// to recycle after use. popEvents calls checkRights, and returns its error. It does
 // so after emptying the queue, because a change of the access rules takes effect
 // before later events are queued.
 func (w *watcher) popEvents() (all, events []*sharedEvent, lagging bool, err error) {
@@ -151,7 +153,7 @@ func (w *watcher) popEvents() (all, events []*sharedEvent, lagging bool, err err
 }
 
 // checkRights returns an error if the current access rules don't allow the watch. It
-// sets outdated if they have other exceptions than before.
+// sets needsSnapshot if they have other exceptions than before.
 func (w *watcher) checkRights() error {
 	t := w.hub.Machine.Rules()
 	if until := w.permit.Expires(); t == w.rules && (until.IsZero() || time.Now().Before(until)) {
@@ -329,8 +331,8 @@ type finder func() ([]*store.Event, *store.Error)
 // The sender calls find, when it is ready to send. So a stream has one such message at a time,
 // however many of its watches read, and no memory waits where a stalled client goes unnoticed.
 func (w *watcher) sendRead(kind doozerpb.WatchResponse_Kind, rev int64, find finder) error {
-	t := w.set
-	if t.single || t.manual {
+	ws := w.set
+	if ws.single || ws.manual {
 		m, err := w.read(kind, rev, find)
 		if m == nil {
 			return err
@@ -338,11 +340,11 @@ func (w *watcher) sendRead(kind doozerpb.WatchResponse_Kind, rev int64, find fin
 		return w.send(m)
 	}
 	select {
-	case t.readSlots <- struct{}{}:
+	case ws.readSlots <- struct{}{}:
 	case <-w.ctx.Done():
 		return w.ctx.Err()
 	}
-	defer func() { <-t.readSlots }()
+	defer func() { <-ws.readSlots }()
 	done := make(chan error, 1)
 	err := w.send(&message{read: func() *message {
 		m, err := w.read(kind, rev, find)
@@ -399,14 +401,14 @@ func (w *watcher) sendMark(kind doozerpb.WatchResponse_Kind, rev int64) error {
 // send sends a message while the watch is not live. It blocks on the caller's flow
 // control. Changes that are published meanwhile are queued, or make the watch lag.
 func (w *watcher) send(m *message) error {
-	t := w.set
-	if t.single {
-		return t.sendAlone(m)
+	ws := w.set
+	if ws.single {
+		return ws.sendAlone(m)
 	}
-	if err := t.lockForMessage(w.ctx); err != nil {
+	if err := ws.lockForMessage(w.ctx); err != nil {
 		return err
 	}
-	t.appendMessage(*m, markBytes)
-	t.mu.Unlock()
+	ws.appendMessage(*m, markBytes)
+	ws.mu.Unlock()
 	return nil
 }
