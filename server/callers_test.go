@@ -157,7 +157,7 @@ func (c caller) checkRequests(t *testing.T, conn testCaller, rounds int) map[str
 		for _, m := range requestsOf() {
 			req, asked := newRequest(r, m)
 			may, undecided := c.expects(asked)
-			for name, by := range requestPaths {
+			for name, by := range sendFuncs {
 				answers, code := by(ctx, conn, m, proto.Clone(req))
 				ill := code == doozerpb.Code_BAD_REQUEST || code == doozerpb.Code_READ_ONLY || code == doozerpb.Code_NOENT && m.Name() == "Stat"
 				if code == doozerpb.Code_DENIED {

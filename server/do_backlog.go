@@ -8,34 +8,35 @@ import (
 	"github.com/doozer-store/doozer/server/wire"
 )
 
-// backlog has the requests of a Do stream whose responses are large, and wait for room that other
-// clients hold. A goroutine waits in the sender's place, so that heartbeats and small responses
-// can overtake them.
+// backlog has the requests of a Do stream whose responses are large, and must wait for room: the
+// memory for responses (see package quota), which other clients hold. A separate goroutine waits
+// for it instead of the sender, so that heartbeats and small responses can overtake them.
 type backlog struct {
 	// Owned by the sender. Reads are performed again when there is room, since their results
 	// would keep deleted values in memory.
 	responses []wire.Response
 	reads     []readRequest
 
-	// roomReady is set when the sender can receive from room without waiting. It gets nil if it
-	// comes too late.
+	// roomReady is set when the sender can receive from room without waiting. If the sender takes
+	// too long, the offer is withdrawn, and it receives nil.
 	roomReady atomic.Bool
 	room      chan *quota.Reservation
 }
 
-// backlogFor returns the backlog of d. A new backlog waits for enough room for a.
-func (d *doStream) backlogFor(a *wire.Response) *backlog {
+// backlogFor returns the backlog of d. A new backlog waits for enough room for res.
+func (d *doStream) backlogFor(res *wire.Response) *backlog {
 	if d.backlog == nil {
 		b := &backlog{room: make(chan *quota.Reservation)}
-		n := d.fullRoom(a.EncodedSize())
+		n := d.fullRoom(res.EncodedSize())
 		d.s.wg.Go(func() { d.awaitBacklogRoom(b, n) }) // exits when the handler returns, or earlier
 		d.backlog = b
 	}
 	return d.backlog
 }
 
-// awaitBacklogRoom waits for n bytes of room, and offers them to the sender. It withdraws the offer if the
-// sender is blocked by its own client, because nothing guards room that has no message yet.
+// awaitBacklogRoom waits for n bytes of room, and offers them to the sender. It withdraws the offer
+// if the sender is blocked by its own client, because a stalled client is only aborted for room
+// that already holds a message.
 func (d *doStream) awaitBacklogRoom(b *backlog, n int) {
 	defer close(b.room)
 	room := d.share.NewReservation()
@@ -53,10 +54,10 @@ func (d *doStream) awaitBacklogRoom(b *backlog, n int) {
 	room.Release()
 }
 
-// postponeRead adds r, whose result a has found no room, to the backlog. It refuses r if the
+// postponeRead adds r, whose result res has found no room, to the backlog. It refuses r if the
 // backlog has half of the requests that the stream may have, since heartbeats need some too.
-func (d *doStream) postponeRead(r readRequest, a *wire.Response) {
-	b := d.backlogFor(a)
+func (d *doStream) postponeRead(r readRequest, res *wire.Response) {
+	b := d.backlogFor(res)
 	if 2*len(b.reads) >= d.s.limits.StreamRequests {
 		refusal := r.response()
 		refusal.Err = wire.Overloaded("%d large responses already wait for memory that slow readers hold", len(b.reads))
@@ -66,7 +67,8 @@ func (d *doStream) postponeRead(r readRequest, a *wire.Response) {
 	b.reads = append(b.reads, r)
 }
 
-// sendBacklog sends as much of the backlog as there is room for. The outgoing message must be empty.
+// sendBacklog sends as much of the backlog as there is room for. The outgoing message must be
+// empty.
 func (d *doStream) sendBacklog() error {
 	b := d.backlog
 	if b == nil || !b.roomReady.Load() {

@@ -15,7 +15,7 @@ type outMessage struct {
 	buf            *[]byte         // more responses, or nil
 	size           int             // of parts and buf
 	copied         int             // the part of size that is in buffers of the pool
-	previousCopied int             // copied of the previous message, as an estimate for this one
+	previousCopied int             // the field copied of the previous message; predicts this one
 	requests       int             // number of responses in the message
 	requestBytes   int             // size of their requests, for release
 	goingAway      bool            // whether to set going_away
@@ -28,11 +28,11 @@ const (
 	responseFraming = 48
 )
 
-// add adds a, whose EncodedSize is size.
-func (o *outMessage) add(a *wire.Response, size int) {
+// add adds res, whose EncodedSize is size.
+func (o *outMessage) add(res *wire.Response, size int) {
 	o.requests++
-	o.requestBytes += a.Size
-	if large := withLargeValues(a, size); large != nil {
+	o.requestBytes += res.Size
+	if large := withLargeValues(res, size); large != nil {
 		// Can't fail, because all strings were checked for valid UTF-8 when received.
 		parts, _ := nocopy.Marshal(&doozerpb.DoResponse{Responses: []*doozerpb.Response{large}})
 		o.parts = append(o.parts, parts...)
@@ -45,20 +45,20 @@ func (o *outMessage) add(a *wire.Response, size int) {
 		*o.buf = (*o.buf)[:0]
 	}
 	before := len(*o.buf)
-	*o.buf = wire.AppendResponse(*o.buf, a)
+	*o.buf = wire.AppendResponse(*o.buf, res)
 	o.size += len(*o.buf) - before
 	o.copied += len(*o.buf) - before
 }
 
-// withLargeValues returns a as a message if its values are too large to copy, and nil otherwise.
-func withLargeValues(a *wire.Response, size int) *doozerpb.Response {
+// withLargeValues returns res as a message if its values are too large to copy, and nil otherwise.
+func withLargeValues(res *wire.Response, size int) *doozerpb.Response {
 	switch {
-	case a.Err != nil:
-	case a.Event != nil && nocopy.IsWorthwhile(size, 1):
-		get := &doozerpb.GetResponse{File: wire.FileOf(a.Event, true)}
-		return &doozerpb.Response{Tag: a.Tag, Result: &doozerpb.Response_Get{Get: get}}
-	case a.Page != nil && nocopy.IsWorthwhile(size, len(a.Page.Entries)):
-		return &doozerpb.Response{Tag: a.Tag, Result: &doozerpb.Response_List{List: a.Page.Message()}}
+	case res.Err != nil:
+	case res.Event != nil && nocopy.IsWorthwhile(size, 1):
+		get := &doozerpb.GetResponse{File: wire.FileOf(res.Event, true)}
+		return &doozerpb.Response{Tag: res.Tag, Result: &doozerpb.Response_Get{Get: get}}
+	case res.Page != nil && nocopy.IsWorthwhile(size, len(res.Page.Entries)):
+		return &doozerpb.Response{Tag: res.Tag, Result: &doozerpb.Response_List{List: res.Page.Message()}}
 	}
 	return nil
 }

@@ -57,9 +57,9 @@ func (g *readGroup) confirmed(err error) {
 	}
 	age := g.d.s.ageWithoutQuorum()
 	for i := range g.reads {
-		a := g.reads[i].response()
-		a.Err = wire.ConsensusError(err, age)
-		g.d.deliver(a)
+		res := g.reads[i].response()
+		res.Err = wire.ConsensusError(err, age)
+		g.d.deliver(res)
 	}
 }
 
@@ -101,25 +101,25 @@ func (d *doStream) writeReads(reads []readRequest) error {
 // an idle stream.
 var readResults = sync.Pool{New: func() any { return new([readsPerLock]wire.Response) }}
 
-// errParked marks the response of a read whose rev does not exist yet.
+// errParked marks the response of a read that must be parked: its rev does not exist yet.
 var errParked = &doozerpb.Error{Message: "parked"}
 
 // readPage performs r, a list. It may acquire and release the state's lock many
 // times.
 func (d *doStream) readPage(r *readRequest) wire.Response {
-	a := r.response()
+	res := r.response()
 	if r.rev > d.s.machine.Rev() {
-		a.Err = errParked
-		return a
+		res.Err = errParked
+		return res
 	}
-	list := *r.list // page advances it, but r may be performed again
-	a.Page, _, a.Err = d.s.nextPage(d.ctx, &list, func() *doozerpb.Error {
+	list := *r.list // nextPage advances it, but r may be performed again
+	res.Page, _, res.Err = d.s.nextPage(d.ctx, &list, func() *doozerpb.Error {
 		if d.ctx.Err() != nil || d.s.clock() > r.deadline {
 			return wire.Errorf(doozerpb.Code_DEADLINE, "the deadline passed before the list was read")
 		}
 		return d.s.quarantineError()
 	})
-	return a
+	return res
 }
 
 // readSome acquires the lock once and performs the reads before the next list, at
@@ -143,25 +143,25 @@ func (d *doStream) readSome(reads []readRequest, results []wire.Response) (n int
 	return n
 }
 
-// execute performs r, which is not a list, and stores the result in a.
-func (r *readRequest) execute(s *Server, from state.View, a *wire.Response) {
+// execute performs r, which is not a list, and stores the result in res.
+func (r *readRequest) execute(s *Server, from state.View, res *wire.Response) {
 	if r.rev > from.Rev() {
-		a.Err = errParked
+		res.Err = errParked
 		return
 	}
 	var err *store.Error
 	switch r.verb {
 	case wire.VerbGet:
-		a.Event, err = from.Get(r.path, r.rev)
+		res.Event, err = from.Get(r.path, r.rev)
 	case wire.VerbStat:
 		var info store.Info
 		if info, err = from.Stat(r.path, r.rev); err == nil {
-			a.Msg = &doozerpb.StatResponse{File: wire.FileOfInfo(info, nil)}
+			res.Msg = &doozerpb.StatResponse{File: wire.FileOfInfo(info, nil)}
 		}
 	case wire.VerbRev:
-		a.Msg, err = s.revRange(from, r.path, r.limits)
+		res.Msg, err = s.revRange(from, r.path, r.limits)
 	}
-	a.Err = wire.ErrorOf(err)
+	res.Err = wire.ErrorOf(err)
 }
 
 // parkedRead is a read that waits for a future rev.
@@ -176,9 +176,9 @@ type parkedRead struct {
 func (d *doStream) park(r readRequest) {
 	p := &parkedRead{readRequest: r, share: d.s.shares.Of(d.s.machine.Permit(d.who))}
 	if e := p.share.Reserve(quota.RevWaits, 1); e != nil {
-		a := r.response()
-		a.Err = e
-		d.deliver(a)
+		res := r.response()
+		res.Err = e
+		d.deliver(res)
 		return
 	}
 	p.cancel = d.s.hub.WhenRev(r.rev, time.Duration(r.deadline-d.s.clock()), func(err error) {
@@ -191,9 +191,9 @@ func (d *doStream) park(r readRequest) {
 			d.queueReads(&readGroup{d: d, reads: []readRequest{r}})
 			return
 		}
-		a := r.response()
-		a.Err = d.s.hub.RevError(err, r.rev)
-		d.deliver(a)
+		res := r.response()
+		res.Err = d.s.hub.RevError(err, r.rev)
+		d.deliver(res)
 	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -215,9 +215,9 @@ func (d *doStream) unpark(reason func() *doozerpb.Error) {
 		}
 		p.share.Release(quota.RevWaits, 1)
 		if reason != nil {
-			a := p.response()
-			a.Err = reason()
-			d.deliver(a)
+			res := p.response()
+			res.Err = reason()
+			d.deliver(res)
 		}
 	}
 }

@@ -29,24 +29,27 @@ type doStream struct {
 	stream grpc.ServerStream
 	ctx    context.Context
 	who    access.Caller
-	share  *quota.Share // of who, for memory and turns
+	share  *quota.Share // the part of the node's resources that who may use
 
-	// wake has a token when the sender has work. room has a token when the receiver
-	// may call admit again.
-	wake, mayAdmit chan struct{}
+	// wake has a token when the sender has work.
+	wake chan struct{}
+	// mayAdmit has a token when the receiver may call admit again.
+	mayAdmit chan struct{}
 	// receiptDue reports that the sender must send a receipt.
 	receiptDue atomic.Bool
 
 	mu        sync.Mutex
 	responses []wire.Response // ready to send
 	groups    []*readGroup    // confirmed, ready to perform
-	// requests and bytes count requests that were received but not yet answered.
-	requests, bytes int
-	hold            quota.RequestHold // for these requests
-	receiveDone     bool              // the receiver has exited
-	err             *doozerpb.Error   // set if the receiver exited because of a bad request
-	closed          bool              // the sender has exited; responses are dropped
-	parked          map[*parkedRead]struct{}
+	// requests counts the requests that were received but not yet answered.
+	requests int
+	// bytes is their size.
+	bytes       int
+	hold        quota.RequestHold // for these requests
+	receiveDone bool              // the receiver has exited
+	err         *doozerpb.Error   // set if the receiver exited because of a bad request
+	closed      bool              // the sender has exited; responses are dropped
+	parked      map[*parkedRead]struct{}
 
 	// Owned by the sender.
 	out     outMessage
@@ -87,12 +90,12 @@ func (s *Server) Do(stream grpc.BidiStreamingServer[doozerpb.DoRequest, doozerpb
 // receive processes messages until the caller closes its side of the stream or
 // sends an invalid message.
 func (d *doStream) receive() {
-	in := &doReceiver{d: d, messageHold: d.share.NewRequestHold()}
+	dr := &doReceiver{d: d, messageHold: d.share.NewRequestHold()}
 	var b wire.RawMessage
 	for {
 		err := d.stream.RecvMsg(&b)
 		if err == nil {
-			err = in.process(b.Bytes())
+			err = dr.process(b.Bytes())
 			b.Free()
 		}
 		if err != nil {
@@ -176,13 +179,13 @@ func (d *doStream) release(requests, bytes int) {
 	sleep.Wake(d.mayAdmit)
 }
 
-// deliver implements sink. Responses come in bursts, and only the first of a burst
+// deliver implements responseSink. Responses come in bursts, and only the first of a burst
 // wakes the sender.
-func (d *doStream) deliver(a wire.Response) {
+func (d *doStream) deliver(res wire.Response) {
 	d.mu.Lock()
 	first := len(d.responses) == 0 && !d.closed
 	if !d.closed {
-		d.responses = append(d.responses, a)
+		d.responses = append(d.responses, res)
 	}
 	d.mu.Unlock()
 	if first {
@@ -266,7 +269,8 @@ func (d *doStream) isComplete() (bool, *doozerpb.Error) {
 	return d.receiveDone && d.requests == 0, d.err
 }
 
-// write sends a due backlog, a due receipt and responses, and performs the reads in groups.
+// write sends the backlog if it has got room, a receipt if one is due, and responses. It also
+// performs the reads in groups.
 func (d *doStream) write(responses []wire.Response, groups []*readGroup) error {
 	if err := d.sendBacklog(); err != nil {
 		return err
@@ -294,24 +298,24 @@ func (d *doStream) write(responses []wire.Response, groups []*readGroup) error {
 func (d *doStream) writeResponses(responses []wire.Response) error {
 	now := d.s.clock()
 	for i := range responses {
-		a := &responses[i]
-		added, err := d.addResponse(a, now)
+		res := &responses[i]
+		added, err := d.addResponse(res, now)
 		if err != nil {
 			return err
 		}
 		if !added {
-			b := d.backlogFor(a)
-			b.responses = append(b.responses, *a)
+			b := d.backlogFor(res)
+			b.responses = append(b.responses, *res)
 		}
 	}
 	return nil
 }
 
 // addResponse appends a response, which was ready at time now, to the message. It sends the
-// message when it is full. It returns false if a would have to wait for other clients.
-func (d *doStream) addResponse(a *wire.Response, now int64) (added bool, err error) {
+// message when it is full. It returns false if res would have to wait for other clients.
+func (d *doStream) addResponse(res *wire.Response, now int64) (added bool, err error) {
 	full := d.s.limits.MessageBytes
-	size := a.EncodedSize()
+	size := res.EncodedSize()
 	if !d.tryRoom(size) {
 		if size > quota.AllowanceBytes {
 			return false, nil
@@ -324,19 +328,19 @@ func (d *doStream) addResponse(a *wire.Response, now int64) (added bool, err err
 		}
 		full = 0 // the room covers no further response
 	}
-	d.out.add(a, size)
-	d.record(a, now)
+	d.out.add(res, size)
+	d.record(res, now)
 	if d.out.size >= full {
 		return true, d.flush()
 	}
 	return true, nil
 }
 
-// record counts a in the metrics, and reports a denial.
-func (d *doStream) record(a *wire.Response, now int64) {
-	d.s.metrics.observe(a.Verb, a.Err.GetCode(), time.Duration(now-a.Start))
-	if a.Err.GetCode() == doozerpb.Code_DENIED {
-		d.s.admission.RecordDenial(d.ctx, a.Verb.String(), a.Err.Path)
+// record counts res in the metrics, and reports a denial.
+func (d *doStream) record(res *wire.Response, now int64) {
+	d.s.metrics.observe(res.Verb, res.Err.GetCode(), time.Duration(now-res.Start))
+	if res.Err.GetCode() == doozerpb.Code_DENIED {
+		d.s.admission.RecordDenial(d.ctx, res.Verb.String(), res.Err.Path)
 	}
 }
 

@@ -136,8 +136,8 @@ func failing(err error) func(*node) {
 	return func(n *node) { n.c.set(func(f *fakeConsensus) { f.fail = err }) }
 }
 
-// otherLimits are the limits of package gate, which TestGateConns and
-// TestGateHandshakes reach, the Memory of package quota's tests, and the limits that only grpc enforces and tests.
+// otherLimits are the limits of package admission, which TestConnLimits and TestHandshakeLimit
+// reach, the Memory of package quota's tests, and the limits that only grpc enforces and tests.
 var otherLimits = "Memory Conns Handshakes Window KeepaliveTime KeepaliveTimeout MinPing"
 
 // TestEveryLimit reaches each limit and checks the effect that quota.Limits documents.

@@ -207,13 +207,13 @@ func randomScalar(r *rand.Rand, f protoreflect.FieldDescriptor, text string) pro
 	panic("unsupported kind of field: " + f.Kind().String())
 }
 
-// requestPath is a way to send a request to the node. It returns the responses, or only the
+// sendFunc is a way to send a request to the node. It returns the responses, or only the
 // first ones of an endless stream, and the code of the error.
-type requestPath func(ctx context.Context, conn testCaller, m protoreflect.MethodDescriptor, req proto.Message) ([]proto.Message, doozerpb.Code)
+type sendFunc func(ctx context.Context, conn testCaller, m protoreflect.MethodDescriptor, req proto.Message) ([]proto.Message, doozerpb.Code)
 
-var requestPaths = map[string]requestPath{"call": byCall, "Do": byDo, "Watches": byWatches, "HTTP": byHTTP}
+var sendFuncs = map[string]sendFunc{"call": byCall, "Do": byDo, "Watches": byWatches, "HTTP": byHTTP}
 
-// testCaller is a caller: its connection, and its token for ways that need no connection.
+// testCaller has the connection of a caller, and its token for ways that need no connection.
 type testCaller struct {
 	*grpc.ClientConn
 	n     *node

@@ -21,8 +21,8 @@ type Members interface {
 	Change() string
 }
 
-// operatorService implements doozerpb.OperatorServer. guard has already checked that the
-// callers are admins where entries requires it.
+// operatorService implements doozerpb.OperatorServer. Package admission has already checked that
+// the caller is an admin, for the methods that require it.
 type operatorService struct {
 	doozerpb.UnimplementedOperatorServer
 	s *Server

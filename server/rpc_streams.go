@@ -34,7 +34,7 @@ func (s *Server) List(req *doozerpb.ListRequest, stream grpc.ServerStreamingServ
 		if e := s.awaitReadable(ctx, l.scan.Rev, req.Local); e != nil {
 			return e
 		}
-		// page calls alive each time before it acquires the lock, not only once per
+		// nextPage calls alive each time before it acquires the lock, not only once per
 		// message: a list with few matches in a large tree sends nothing for a long
 		// time.
 		alive := func() *doozerpb.Error {
@@ -183,11 +183,10 @@ func (c *changeScan) skips(e *store.Event) bool {
 	return c.first != nil && e.Rev == c.first.Rev && e.Ordinal() < c.first.Ordinal()
 }
 
-// skipToNewest makes c skip the oldest matches, so that at most limit matches
-// remain. It has to visit all matches, because the history has no index by path. It
-// finds the first one to send. A count of the others would be wrong if the store
-// discarded one of them meanwhile. It takes a single turn, which bounds the memory of all such
-// searches.
+// skipToNewest makes c skip the oldest matches, so that at most limit matches remain. It has to
+// visit all matches, because the history has no index by path. It finds the first one to send. A
+// count of the others would be wrong if the store discarded one of them meanwhile. The whole search
+// runs in one call of quota.Share.InTurn, which bounds the memory of all such searches.
 func (s *Server) skipToNewest(ctx context.Context, c *changeScan, limit int) (e *doozerpb.Error) {
 	err := s.admission.ShareOf(ctx).InTurn(ctx, func() {
 		var newest []*store.Event // a ring of the last limit matches

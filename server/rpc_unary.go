@@ -37,9 +37,9 @@ func serveUnary[T any](s *Server, v wire.Verb, fn func() (*T, *doozerpb.Error)) 
 	return out, nil
 }
 
-// serveStream is like unary for a streaming RPC, but doesn't measure the duration. fn
+// serveStream is like serveUnary for a streaming RPC, but doesn't measure the duration. fn
 // may return nil if the stream is broken, because the caller would not receive an
-// error. stream checks only at the start whether the node accepts requests. Long
+// error. serveStream checks only at the start whether the node accepts requests. Long
 // streams must check again themselves.
 func (s *Server) serveStream(ctx context.Context, v wire.Verb, fn func() *doozerpb.Error) error {
 	s.metrics.inFlight.Add(1)
@@ -115,39 +115,39 @@ func (s *Server) Rev(ctx context.Context, req *doozerpb.RevRequest) (*doozerpb.R
 // Set implements doozerpb.DoozerServer.
 func (s *Server) Set(ctx context.Context, req *doozerpb.SetRequest) (*doozerpb.SetResponse, error) {
 	return serveUnary(s, wire.VerbSet, func() (*doozerpb.SetResponse, *doozerpb.Error) {
-		a, e := s.write(ctx, &wire.Request{
+		res, e := s.write(ctx, &wire.Request{
 			Verb: wire.VerbSet, Path: req.Path, Value: req.Value, Text: req.Message,
 			Cond: req.If.GetKind(), CondRev: req.If.GetRev(), ID: wire.WriteIDOf(req.Id),
 		})
 		if e != nil {
 			return nil, e
 		}
-		return &doozerpb.SetResponse{Header: s.header(), Rev: a.Rev}, nil
+		return &doozerpb.SetResponse{Header: s.header(), Rev: res.Rev}, nil
 	})
 }
 
 // Del implements doozerpb.DoozerServer.
 func (s *Server) Del(ctx context.Context, req *doozerpb.DelRequest) (*doozerpb.DelResponse, error) {
 	return serveUnary(s, wire.VerbDel, func() (*doozerpb.DelResponse, *doozerpb.Error) {
-		a, e := s.write(ctx, &wire.Request{
+		res, e := s.write(ctx, &wire.Request{
 			Verb: wire.VerbDel, Path: req.Path, Text: req.Message,
 			Cond: req.If.GetKind(), CondRev: req.If.GetRev(), ID: wire.WriteIDOf(req.Id),
 		})
 		if e != nil {
 			return nil, e
 		}
-		return &doozerpb.DelResponse{Header: s.header(), Rev: a.Rev}, nil
+		return &doozerpb.DelResponse{Header: s.header(), Rev: res.Rev}, nil
 	})
 }
 
 // Txn implements doozerpb.DoozerServer.
 func (s *Server) Txn(ctx context.Context, req *doozerpb.TxnRequest) (*doozerpb.TxnResponse, error) {
 	return serveUnary(s, wire.VerbTxn, func() (*doozerpb.TxnResponse, *doozerpb.Error) {
-		a, e := s.write(ctx, &wire.Request{Verb: wire.VerbTxn, Msg: req})
+		res, e := s.write(ctx, &wire.Request{Verb: wire.VerbTxn, Msg: req})
 		if e != nil {
 			return nil, e
 		}
-		return &doozerpb.TxnResponse{Header: s.header(), Rev: a.Rev}, nil
+		return &doozerpb.TxnResponse{Header: s.header(), Rev: res.Rev}, nil
 	})
 }
 
@@ -164,11 +164,11 @@ func (s *Server) Nop(ctx context.Context, _ *doozerpb.NopRequest) (*doozerpb.Nop
 // Register implements doozerpb.DoozerServer.
 func (s *Server) Register(ctx context.Context, _ *doozerpb.RegisterRequest) (*doozerpb.RegisterResponse, error) {
 	return serveUnary(s, wire.VerbRegister, func() (*doozerpb.RegisterResponse, *doozerpb.Error) {
-		a, e := s.write(ctx, &wire.Request{Verb: wire.VerbRegister})
+		res, e := s.write(ctx, &wire.Request{Verb: wire.VerbRegister})
 		if e != nil {
 			return nil, e
 		}
-		r := a.Msg.(*doozerpb.RegisterResponse)
+		r := res.Msg.(*doozerpb.RegisterResponse)
 		r.Header = s.header()
 		return r, nil
 	})

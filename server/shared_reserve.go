@@ -26,6 +26,8 @@ func mayUseReserve(cmd *store.Command) bool {
 	return writes
 }
 
+// isCoordinationFile reports whether op writes a file with which running programs coordinate, such
+// as a session or a lock.
 func isCoordinationFile(op store.Op, message string) bool {
 	switch livestate.KindOf(op.Path, op.Value) {
 	case livestate.Sessions, livestate.Locks, livestate.Services, livestate.Runs, livestate.EtcdLeases:

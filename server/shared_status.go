@@ -188,13 +188,13 @@ func (c *cachedStatus) leaderAge(now int64) time.Duration {
 	return c.Age + time.Duration(max(0, now-c.at))
 }
 
-// ageWithoutQuorumAt returns the time for which the node has lacked a majority. Clients leave at a
-// second. A leader that is silent shows this soonest. An overdue confirmation
-// counts too. So clients also leave a follower whose disk is much slower than the
-// others, but stay at a distant one.
+// ageWithoutQuorumAt returns the time for which the node has lacked a majority, at the time now.
+// Response headers report it, and clients move to another node when it reaches a second. A silent
+// leader shows the lack soonest. An overdue confirmation counts too. So clients also leave a
+// follower whose disk is much slower than the others, but stay at a distant one.
 //
-// A leader gets more time, because no other node is faster. After an election on thin links
-// it waits for seconds, and clients that left would send their large writes again.
+// A leader gets more time, because no other node is faster. After an election on thin links it
+// waits for seconds, and clients that left would send their large writes again.
 func (s *Server) ageWithoutQuorumAt(st *cachedStatus, now int64) time.Duration {
 	allowed := max(s.cfg.ElectionTimeout, minConfirmTime)
 	if st.Leader == st.ID {
@@ -203,7 +203,7 @@ func (s *Server) ageWithoutQuorumAt(st *cachedStatus, now int64) time.Duration {
 	return max(st.leaderAge(now), s.fresh.PendingFor()-allowed)
 }
 
-// ageWithoutQuorum returns the current ageWithoutQuorumAt.
+// ageWithoutQuorum is ageWithoutQuorumAt for the current time.
 func (s *Server) ageWithoutQuorum() time.Duration {
 	now := s.clock()
 	return s.ageWithoutQuorumAt(s.currentStatus(now), now)

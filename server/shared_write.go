@@ -20,27 +20,27 @@ import (
 //
 //	reserve
 //	   |
-//	permitted --no--> awaitSteps (if heavy), ReadIndex --failed----------+
-//	   |                 |                                               |
-//	   | yes             v                                               |
-//	   +<---allowed--- recheck --denied, too expensive or withdrawn----->+
-//	   v                 ^                                               |
-//	Propose              | the rules have changed                        v
-//	   +-------------> done --any other result----------------------> deliver
+//	checkOrDefer --defer--> awaitSteps (if heavy), ReadIndex --failed----+
+//	   |                       |                                         |
+//	   | ready                 v                                         |
+//	   +<------allowed------ recheck --denied, too costly or withdrawn-->+
+//	   v                       ^                                         |
+//	Propose                    | the rules have changed                  v
+//	   +-------------------> done --any other result----------------> deliver
 //
 // If a write is too expensive but has an id, recheck proposes a failing write in its place: see
 // refuseInLog.
 //
 // reserve takes the write's quota, and awaitSteps the part that a heavy write has to wait for. If
 // reserve succeeds, deliver runs exactly once and releases both, even if the caller has left.
-// Server.commit checks no rights, so it skips permitted, recheck and done. It calls release itself
-// if it fails before Propose.
+// Server.commit checks no rights, so it skips checkOrDefer, recheck and done. It calls release
+// itself if it fails before Propose.
 type pendingWrite struct {
 	consensus.Proposal
 	s     *Server
 	who   *access.Caller
 	share *quota.Share // share that the write counts against
-	steps int          // its cost
+	steps int          // the cost of applying it; see store.Command.Cost
 	bytes int          // what it counts against quota.ProposalBytes
 	// hasSteps reports whether a heavy write has its part of the budget of heavy writes.
 	hasSteps bool
@@ -49,7 +49,7 @@ type pendingWrite struct {
 	verb     wire.Verb
 	size     int
 	start    int64
-	// stage is checking, proposed or withdrawn. Only unary writes set it before
+	// stage is one of the constants below. Only unary writes set it before
 	// their first proposal, since only they can be withdrawn.
 	stage atomic.Int32
 }
@@ -69,7 +69,7 @@ type responseSink interface{ deliver(wire.Response) }
 // command was checked, the command is checked and proposed again, and done runs
 // again.
 func (pw *pendingWrite) done(result any, err error) {
-	if res, ok := result.(*store.Result); ok && res.Err != nil && res.Err.Code == store.RulesChanged {
+	if applied, ok := result.(*store.Result); ok && applied.Err != nil && applied.Err.Code == store.RulesChanged {
 		pw.stage.Store(stageChecking)
 		pw.recheck(nil) // this node has applied the change of the rules
 		return
@@ -81,28 +81,29 @@ func (pw *pendingWrite) done(result any, err error) {
 // an error if that exceeds the share. Callers encode cmd only afterwards, so that a
 // refusal makes no garbage.
 func (pw *pendingWrite) reserve(permit access.Permit, cmd *store.Command) *doozerpb.Error {
-	h := pw.s.shares.Of(permit)
-	if e := h.Reserve(quota.Proposals, 1); e != nil {
+	share := pw.s.shares.Of(permit)
+	if e := share.Reserve(quota.Proposals, 1); e != nil {
 		return e
 	}
 	pw.bytes = max(0, cmd.Size()-uncountedWriteBytes)
-	if e := h.Reserve(quota.ProposalBytes, pw.bytes); e != nil {
-		h.Release(quota.Proposals, 1)
+	if e := share.Reserve(quota.ProposalBytes, pw.bytes); e != nil {
+		share.Release(quota.Proposals, 1)
 		return e
 	}
 	pw.steps = pw.s.cost(cmd)
-	if e := h.Reserve(quota.ProposalSteps, pw.countedSteps()); e != nil {
-		h.Release(quota.Proposals, 1)
-		h.Release(quota.ProposalBytes, pw.bytes)
+	if e := share.Reserve(quota.ProposalSteps, pw.countedSteps()); e != nil {
+		share.Release(quota.Proposals, 1)
+		share.Release(quota.ProposalBytes, pw.bytes)
 		return e
 	}
-	pw.share = h
-	pw.hasSteps = pw.steps > quota.HeavySteps && h.TrySteps(pw.steps)
+	pw.share = share
+	pw.hasSteps = pw.steps > quota.HeavySteps && share.TrySteps(pw.steps)
 	return nil
 }
 
-// uncountedWriteBytes is the Command.Size of a write that the large writes of others can't keep out.
-// The number of pending writes bounds the sum of these bytes.
+// uncountedWriteBytes is the part of each write's Command.Size that doesn't count against
+// quota.ProposalBytes. So the large writes of others can't keep out a small one, such as a
+// heartbeat. The number of pending writes bounds the sum of these bytes.
 const uncountedWriteBytes = 768
 
 // countedSteps returns the steps that count against quota.ProposalSteps.
@@ -143,9 +144,9 @@ func (pw *pendingWrite) release() {
 	}
 }
 
-func (pw *pendingWrite) deliver(a wire.Response) {
+func (pw *pendingWrite) deliver(res wire.Response) {
 	pw.release()
-	pw.sink.deliver(a)
+	pw.sink.deliver(res)
 }
 
 // needsState reports whether cmd must be passed to prepareWrite before it is proposed.
@@ -173,10 +174,10 @@ func (s *Server) prepareWrite(cmd *store.Command) *doozerpb.Error {
 // ReadIndex call that ensures that this node has the newest rules, or nil if no
 // call was needed.
 func (pw *pendingWrite) recheck(err error) {
-	a := wire.Response{Tag: pw.tag, Verb: pw.verb, Start: pw.start, Size: pw.size}
+	res := wire.Response{Tag: pw.tag, Verb: pw.verb, Start: pw.start, Size: pw.size}
 	if err != nil {
-		a.Err = wire.ConsensusError(err, pw.s.ageWithoutQuorum())
-		pw.deliver(a)
+		res.Err = wire.ConsensusError(err, pw.s.ageWithoutQuorum())
+		pw.deliver(res)
 		return
 	}
 	cmd, bad := store.DecodeCommand(pw.Data)
@@ -186,20 +187,20 @@ func (pw *pendingWrite) recheck(err error) {
 	permit := pw.s.machine.Permit(*pw.who)
 	permit.Stamp(&cmd)
 	if denied := permit.CheckCommand(&cmd); denied != nil {
-		a.Err = wire.ErrorOf(denied)
-		pw.deliver(a)
+		res.Err = wire.ErrorOf(denied)
+		pw.deliver(res)
 		return
 	}
 	done := pw.done
-	a.Err = pw.s.prepareWrite(&cmd)
-	if a.Err.GetCode() == doozerpb.Code_TOO_LARGE && cmd.Client != 0 {
-		done = pw.refuseInLog(&cmd, a)
-	} else if a.Err != nil {
-		pw.deliver(a)
+	res.Err = pw.s.prepareWrite(&cmd)
+	if res.Err.GetCode() == doozerpb.Code_TOO_LARGE && cmd.Client != 0 {
+		done = pw.refuseInLog(&cmd, res)
+	} else if res.Err != nil {
+		pw.deliver(res)
 		return
 	}
 	if !pw.stage.CompareAndSwap(stageChecking, stageProposed) {
-		pw.deliver(a) // nobody receives it
+		pw.deliver(res) // nobody receives it
 		return
 	}
 	pw.s.consensus.Propose(&consensus.Proposal{Data: cmd.Append(nil), Deadline: pw.Deadline, Done: done})
@@ -214,7 +215,7 @@ func (pw *pendingWrite) refuseInLog(cmd *store.Command, refusal wire.Response) f
 	cmd.Conds = []store.Condition{{Path: "/", Kind: store.Unchanged}} // the root is no file
 	cmd.Ops = nil
 	return func(result any, err error) {
-		if res, ok := result.(*store.Result); ok && res.Err != nil && res.Err.Code == store.RevMismatch {
+		if applied, ok := result.(*store.Result); ok && applied.Err != nil && applied.Err.Code == store.RevMismatch {
 			pw.deliver(refusal)
 			return
 		}
@@ -222,9 +223,9 @@ func (pw *pendingWrite) refuseInLog(cmd *store.Command, refusal wire.Response) f
 	}
 }
 
-// checkOrDefer reports whether cmd can be proposed now. If not, this node may lack the
-// newest access rules or revs. So permitted starts a ReadIndex call, after which
-// recheck checks the command again. A heavy write may first have to wait for others.
+// checkOrDefer returns true if the caller may propose cmd now. If not, this node may lack the
+// newest access rules or revs. checkOrDefer then takes the write over: it starts a ReadIndex call,
+// after which recheck checks the command again. A heavy write may first have to wait for others.
 func (pw *pendingWrite) checkOrDefer(permit access.Permit, cmd *store.Command) bool {
 	if pw.mustWait() {
 		pw.s.wg.Go(func() {
@@ -248,28 +249,28 @@ func (pw *pendingWrite) checkOrDefer(permit access.Permit, cmd *store.Command) b
 // node's state machine. It is the same on all nodes, because a node that differs is
 // quarantined.
 func (pw *pendingWrite) response(result any, err error) wire.Response {
-	a := wire.Response{Tag: pw.tag, Verb: pw.verb, Start: pw.start, Size: pw.size}
+	res := wire.Response{Tag: pw.tag, Verb: pw.verb, Start: pw.start, Size: pw.size}
 	if err != nil {
-		a.Err = wire.ConsensusError(err, pw.s.ageWithoutQuorum())
-		return a
+		res.Err = wire.ConsensusError(err, pw.s.ageWithoutQuorum())
+		return res
 	}
 	if reason := pw.s.machine.Quarantined(); reason != "" {
 		// This node's result may differ from the other nodes'.
-		a.Err = wire.Errorf(doozerpb.Code_UNKNOWN_OUTCOME, "the node is quarantined: %s", reason)
-		return a
+		res.Err = wire.Errorf(doozerpb.Code_UNKNOWN_OUTCOME, "the node is quarantined: %s", reason)
+		return res
 	}
-	res, ok := result.(*store.Result)
+	applied, ok := result.(*store.Result)
 	switch {
 	case !ok:
-		a.Err = wire.Errorf(doozerpb.Code_INTERNAL, "the state machine returned a %T", result)
-	case res.Err != nil:
-		a.Err = wire.ErrorOf(res.Err)
+		res.Err = wire.Errorf(doozerpb.Code_INTERNAL, "the state machine returned a %T", result)
+	case applied.Err != nil:
+		res.Err = wire.ErrorOf(applied.Err)
 	case pw.verb == wire.VerbRegister:
-		a.Msg = pw.s.registerResponse(res.Client)
+		res.Msg = pw.s.registerResponse(applied.Client)
 	case pw.verb != wire.VerbNop:
-		a.Rev = res.Rev
+		res.Rev = applied.Rev
 	}
-	return a
+	return res
 }
 
 // registerResponse returns the response for a new client id.
@@ -333,7 +334,7 @@ func maxDelay(r *wire.Request, timeout time.Duration) time.Duration {
 // responseChan is the sink of a unary RPC.
 type responseChan chan wire.Response
 
-func (ch responseChan) deliver(a wire.Response) { ch <- a } // has capacity for its only response
+func (ch responseChan) deliver(res wire.Response) { ch <- res } // has capacity for its only response
 
 // write performs a unary write. The proposal's deadline is slightly before the
 // call's, because at the deadline consensus may know that the write will never be
@@ -346,23 +347,23 @@ func (s *Server) write(ctx context.Context, r *wire.Request) (wire.Response, *do
 	if e := s.buildCommand(&cmd, r, permit); e != nil {
 		return wire.Response{}, e
 	}
-	to := make(responseChan, 1)
-	c := &pendingWrite{s: s, who: &who, sink: to, verb: r.Verb}
+	sink := make(responseChan, 1)
+	pw := &pendingWrite{s: s, who: &who, sink: sink, verb: r.Verb}
 	left := s.limits.TimeLeft(ctx)
 	left -= min(50*time.Millisecond, left/10)
-	if e := c.reserve(permit, &cmd); e != nil {
+	if e := pw.reserve(permit, &cmd); e != nil {
 		return wire.Response{}, e
 	}
-	c.Proposal = consensus.Proposal{Data: cmd.Append(nil), Deadline: s.now().Add(left), Done: c.done, MaxDelay: maxDelay(r, left)}
-	if c.checkOrDefer(permit, &cmd) {
-		c.stage.Store(stageProposed)
-		s.consensus.Propose(&c.Proposal)
+	pw.Proposal = consensus.Proposal{Data: cmd.Append(nil), Deadline: s.now().Add(left), Done: pw.done, MaxDelay: maxDelay(r, left)}
+	if pw.checkOrDefer(permit, &cmd) {
+		pw.stage.Store(stageProposed)
+		s.consensus.Propose(&pw.Proposal)
 	}
 	select {
-	case a := <-to:
-		return a, a.Err
+	case res := <-sink:
+		return res, res.Err
 	case <-ctx.Done():
-		if c.stage.CompareAndSwap(stageChecking, stageWithdrawn) {
+		if pw.stage.CompareAndSwap(stageChecking, stageWithdrawn) {
 			return wire.Response{}, wire.ConsensusError(consensus.ErrDeadline, s.ageWithoutQuorum())
 		}
 		return wire.Response{}, wire.Errorf(doozerpb.Code_UNKNOWN_OUTCOME, "the call was canceled before the write completed")

@@ -13,9 +13,10 @@ import (
 	"github.com/doozer-store/doozer/server/wire"
 )
 
-// Stepper runs the functions of a Server without a listener, goroutines or timers.
-// Its caller decides when a message arrives and when responses are sent. It doesn't
-// support requests that wait for a future rev, because they need a timer.
+// Stepper is a Server for the deterministic simulation (test/sim). It runs the same functions, but
+// without a listener, goroutines or timers. Its caller decides when a message arrives and when
+// responses are sent. It doesn't support requests that wait for a future rev, because they need a
+// timer.
 type Stepper struct{ s *Server }
 
 // NewStepper returns a Stepper with the clock now. cfg needs a Machine and
@@ -25,7 +26,7 @@ func NewStepper(cfg Config, now func() time.Time) *Stepper { return &Stepper{new
 // QueuedWatchBytes returns the number of bytes in the queues of all watches.
 func (st *Stepper) QueuedWatchBytes() (watchBytes int64) { return st.s.hub.Queued() }
 
-// DoStepper is a Do stream.
+// DoStepper is a Do stream of a Stepper.
 type DoStepper struct {
 	d  *doStream
 	in doReceiver

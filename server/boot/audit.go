@@ -169,8 +169,8 @@ func (a *auditFile) write(n audit.Notice) {
 		return
 	}
 	a.lastErr.Store(nil)
-	if lost := a.dropped.Swap(0); lost > 0 {
-		a.log.Warn("the audit log can be written again; some lines are missing", "lines", lost)
+	if dropped := a.dropped.Swap(0); dropped > 0 {
+		a.log.Warn("the audit log can be written again; some lines are missing", "lines", dropped)
 	}
 }
 

@@ -92,11 +92,11 @@ func TestForeignPeersBeforeTheFounding(t *testing.T) {
 
 // founded reports whether the data directory of n says that its cluster is founded.
 func founded(t *testing.T, n *Node) bool {
-	past, err := datadir.OpenRunTracker(n.cfg.DataDir)
+	runs, err := datadir.OpenRunTracker(n.cfg.DataDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return past.Founded()
+	return runs.Founded()
 }
 
 // TestNoSecondStoreInPlaceOfAMember covers a member whose disk is not mounted. It

@@ -10,11 +10,11 @@ import (
 
 // openLog opens the log, and repairs damage in it that the checkpoint covers.
 func (n *Node) openLog() (err error) {
-	past := n.member.Runs()
+	runs := n.member.Runs()
 	n.wal, err = wal.Open(wal.Options{
 		Dir: filepath.Join(n.cfg.DataDir, datadir.LogDir), BootstrapID: n.id.BootstrapID(), Node: n.id.ID,
 		SegmentSize: n.cfg.SegmentBytes, OnSync: n.observeSync,
-		NewestSegment: past.Segment(), OnSegment: past.RecordSegment, Checkpoint: n.verifyCheckpoint,
+		NewestSegment: runs.Segment(), OnSegment: runs.RecordSegment, Checkpoint: n.verifyCheckpoint,
 	})
 	if err != nil {
 		return err

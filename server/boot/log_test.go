@@ -132,10 +132,10 @@ func TestNewestSegmentIsDeleted(t *testing.T) {
 		simulateAs(t, name, func(t *testing.T, c *testCluster) {
 			cfg := c.startSingle()
 			c.setNumbered(1, 40)
-			past := c.nodes["a"].member.Runs()
+			runs := c.nodes["a"].member.Runs()
 			c.stop("a")
 			if behind != nil {
-				if err := past.RecordSegment(behind(past.Segment())); err != nil {
+				if err := runs.RecordSegment(behind(runs.Segment())); err != nil {
 					t.Fatal(err)
 				}
 				c.startWith("a", cfg)

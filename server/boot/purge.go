@@ -83,7 +83,7 @@ func (n *Node) purge(ctx context.Context) error {
 	if !done.newLog {
 		return errors.New("the old part of the log has entries that are not committed yet")
 	}
-	if err := n.member.Runs().Update(func(f *datadir.RunRecords) { f.Purged = rev }); err != nil {
+	if err := n.member.Runs().Update(func(r *datadir.RunRecords) { r.Purged = rev }); err != nil {
 		return err
 	}
 	n.cfg.Logger.Info("removed the forgotten past from the disk", "rev", rev)

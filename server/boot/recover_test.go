@@ -130,12 +130,12 @@ func intact(*testing.T, string) {}
 
 // asOldCopy makes a directory lack the last run that the other nodes have met.
 func asOldCopy(t *testing.T, dir string) {
-	past, err := datadir.OpenRunTracker(filepath.Join(dir, "..", "b"))
+	runs, err := datadir.OpenRunTracker(filepath.Join(dir, "..", "b"))
 	if err == nil {
-		err = past.Update(func(f *datadir.RunRecords) {
-			met := f.Peers[1]
+		err = runs.Update(func(r *datadir.RunRecords) {
+			met := r.Peers[1]
 			met.Run++
-			f.Peers[1] = met
+			r.Peers[1] = met
 		})
 	}
 	if err != nil {
@@ -145,9 +145,9 @@ func asOldCopy(t *testing.T, dir string) {
 
 // markUnusable marks a directory as a node does when its leader shows that it has lost entries.
 func markUnusable(t *testing.T, dir string) {
-	past, err := datadir.OpenRunTracker(dir)
+	runs, err := datadir.OpenRunTracker(dir)
 	if err == nil {
-		err = past.Update(func(f *datadir.RunRecords) { f.Lost = "it has lost entries" })
+		err = runs.Update(func(r *datadir.RunRecords) { r.Lost = "it has lost entries" })
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -206,9 +206,9 @@ func TestRecoverAsksForNoFormerMember(t *testing.T) {
 	for _, dir := range dirs {
 		inWrite(9)(t, dir)
 	}
-	past, err := datadir.OpenRunTracker(dirs[0])
+	runs, err := datadir.OpenRunTracker(dirs[0])
 	if err == nil {
-		err = past.Update(func(f *datadir.RunRecords) { f.Peers[4] = f.Peers[3] })
+		err = runs.Update(func(r *datadir.RunRecords) { r.Peers[4] = r.Peers[3] })
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -82,9 +82,9 @@ func checkRecoverVerdict(t *testing.T, dirs []string, last int64) (verdict strin
 
 func withFacts(change func(*datadir.RunRecords)) dirHarm {
 	return func(t *testing.T, dir string) {
-		past, err := datadir.OpenRunTracker(dir)
+		runs, err := datadir.OpenRunTracker(dir)
 		if err == nil {
-			err = past.Update(change)
+			err = runs.Update(change)
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -280,14 +280,14 @@ func TestRemedyForFilesThatAreIntact(t *testing.T) {
 		change  func(*datadir.RunRecords)
 		refusal string
 	}{
-		{"removed", func(f *datadir.RunRecords) { f.Removed = "it was removed" }, ""},
-		{"superseded", func(f *datadir.RunRecords) { f.Superseded = "it was restored" }, "doozerd recover --reopen"},
+		{"removed", func(r *datadir.RunRecords) { r.Removed = "it was removed" }, ""},
+		{"superseded", func(r *datadir.RunRecords) { r.Superseded = "it was restored" }, "doozerd recover --reopen"},
 	} {
 		dirs := copyOf(t, image)
 		for _, dir := range dirs[1:] {
-			past, err := datadir.OpenRunTracker(dir)
+			runs, err := datadir.OpenRunTracker(dir)
 			if err == nil {
-				err = past.Update(row.change)
+				err = runs.Update(row.change)
 			}
 			if err != nil {
 				t.Fatal(err)

@@ -158,7 +158,7 @@ func TestSweepLeavesIdleClusterAlone(t *testing.T) {
 	})
 }
 
-// The last session ended between two looks of the sweep.
+// The last session ended between two checks of the sweep.
 func TestSweepDeletesFilesWithoutSessions(t *testing.T) {
 	t.Parallel()
 	for path, value := range map[string]string{

@@ -43,11 +43,11 @@ func (w *world) firstLoad() {
 	w.set("/first/load", "1")
 	w.open(w.proxy(func(node http.Handler) http.Handler {
 		return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
-			var gate chan struct{} // never opens
+			var release chan struct{} // never opens
 			mu.Lock()
 			i := slices.IndexFunc(missing, func(s string) bool { return strings.HasPrefix(r.URL.Path+"?"+r.URL.RawQuery, s) })
 			if i >= 0 {
-				gate = arrived
+				release = arrived
 				missing = slices.Delete(missing, i, i+1)
 				if len(missing) == 0 {
 					close(arrived)
@@ -60,7 +60,7 @@ func (w *world) firstLoad() {
 			mu.Unlock()
 			if api {
 				select {
-				case <-gate:
+				case <-release:
 				case <-r.Context().Done():
 					return
 				}

@@ -52,9 +52,9 @@ type queuedCall struct {
 }
 
 func newSetupQueue(c nodeConsensus, isSetUp func() bool) *setupQueue {
-	w := &setupQueue{nodeConsensus: c, isSetUp: isSetUp}
-	w.open.Store(isSetUp())
-	return w
+	q := &setupQueue{nodeConsensus: c, isSetUp: isSetUp}
+	q.open.Store(isSetUp())
+	return q
 }
 
 // Propose implements server.Consensus.
@@ -102,8 +102,8 @@ func (q *setupQueue) add(c queuedCall) {
 	}
 }
 
-// run fails calls at their deadlines until the cluster is set up, and then opens the
-// room. If ctx is done first, all calls fail, including later ones.
+// run fails calls at their deadlines until the cluster is set up, and then passes them on. If ctx
+// is done first, all calls fail, including later ones.
 func (q *setupQueue) run(ctx context.Context) {
 	tick := time.NewTicker(setupPollInterval)
 	defer tick.Stop()

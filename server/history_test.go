@@ -27,7 +27,7 @@ import (
 // pastPaths are the files of TestExactPast. /a/x is a file or a directory.
 var pastPaths = []string{"/a/x", "/a/x/1", "/a/y", "/b/x", "/b/y", "/hot", "/setting"}
 
-// historyModel is a node, and a model of it that forgets nothing.
+// historyModel has a node, and a model of it that forgets nothing.
 type historyModel struct {
 	*testing.T
 	*node

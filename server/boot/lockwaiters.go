@@ -11,8 +11,8 @@ import (
 	"github.com/doozer-store/doozer/server"
 )
 
-// lockWaiterStore is the store for the HTTP requests that wait for locks. Thousands of them call Get
-// and Await every few seconds. These calls stay within the node, so they are cheap, and can't
+// lockWaiterStore is the store for the HTTP requests that wait for locks. Thousands of them call
+// Get and Await every few seconds. These calls stay within the node, so they are cheap, and can't
 // delay the heartbeats on the connection of webSessions.
 //
 // Both methods return the same results as the client, and leave to it what they can't do.

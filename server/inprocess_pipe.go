@@ -32,7 +32,8 @@ func (api InProcessAPI) Pipe(ctx context.Context) (opts []grpc.DialOption, stop 
 // pipeBuffer is the size of each direction of a pipe, in bytes.
 const pipeBuffer = 64 << 10
 
-// callerCredentials gives each connection the credentials that the caller has proved on another port.
+// callerCredentials gives each connection the credentials that the caller has proved on another
+// port.
 type callerCredentials struct {
 	credentials.TransportCredentials
 	info credentials.AuthInfo

@@ -10,8 +10,8 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// doReceiver is the receiving half of a doStream. Only the receiver's goroutine uses
-// it. Its fields keep state between requests or messages.
+// doReceiver is the receiving half of a doStream: it decodes requests, and starts them. Only the
+// receiver's goroutine uses it. Its fields keep state between requests or messages.
 type doReceiver struct {
 	d   *doStream
 	now int64 // time at which the message was received, by Server.clock
@@ -21,9 +21,9 @@ type doReceiver struct {
 	remaining   int               // bytes of the message that are not yet decoded
 	messageHold quota.RequestHold // for the message, while it waits for room
 
-	// share and limit are the share and the rate limit that the caller had when the
-	// message arrived.
-	share     *quota.Share
+	// share is the caller's part of the node's resources when the message arrived.
+	share *quota.Share
+	// rateLimit is the caller's limit of requests per second at that time. Zero means none.
 	rateLimit int
 
 	// writeSlab and dataSlab provide memory for many writes with one allocation.
@@ -31,15 +31,17 @@ type doReceiver struct {
 	writeSlab []pendingWrite
 	dataSlab  []byte
 
-	// writes contains the message's writes that are not yet proposed. global
-	// contains the reads that need a confirmation by a majority and share a
-	// ReadIndex call. local contains the reads that can be performed right away.
-	writes                  []*consensus.Proposal
-	quorumReads, localReads *readGroup
+	// writes contains the message's writes that are not yet proposed.
+	writes []*consensus.Proposal
+	// quorumReads contains the reads that need a confirmation by a majority, and share a
+	// ReadIndex call.
+	quorumReads *readGroup
+	// localReads contains the reads that can be performed right away.
+	localReads *readGroup
 }
 
 // process handles the requests of one DoRequest. It blocks while the stream has too
-// many requests dr flight. It returns an error if the message can't be decoded or
+// many requests in flight. It returns an error if the message can't be decoded or
 // the stream's context ends.
 func (dr *doReceiver) process(msg []byte) error {
 	dr.now = dr.d.s.clock()
@@ -82,7 +84,7 @@ func (dr *doReceiver) admit(size int) (refusal *doozerpb.Error, err error) {
 		if admitted {
 			return refusal, nil
 		}
-		dr.flush() // otherwise, all requests dr flight may be waiting for this flush
+		dr.flush() // otherwise, all requests in flight may be waiting for this flush
 		if e := dr.messageHold.Resize(size); e != nil {
 			return nil, wire.Status(e)
 		}
@@ -92,8 +94,8 @@ func (dr *doReceiver) admit(size int) (refusal *doozerpb.Error, err error) {
 	}
 }
 
-// finishMessage submits the remaining requests of a message of the given size. An idle stream must not
-// keep the memory of a large one.
+// finishMessage submits the remaining requests of a message of the given size. An idle stream must
+// not keep the memory of a large one.
 func (dr *doReceiver) finishMessage(size int) {
 	dr.flush()
 	dr.messageHold.Release()
@@ -138,12 +140,12 @@ func (dr *doReceiver) serve(r *wire.Request) {
 }
 
 // respond sends a response to r that needs neither the log nor a majority.
-func (dr *doReceiver) respond(r *wire.Request, a wire.Response) {
-	a.Tag = r.Tag
-	a.Verb = r.Verb
-	a.Size = r.Size
-	a.Start = dr.now
-	dr.d.deliver(a)
+func (dr *doReceiver) respond(r *wire.Request, res wire.Response) {
+	res.Tag = r.Tag
+	res.Verb = r.Verb
+	res.Size = r.Size
+	res.Start = dr.now
+	dr.d.deliver(res)
 }
 
 // write adds r to the writes that flush proposes. pendingWrite.done sends the
@@ -155,18 +157,18 @@ func (dr *doReceiver) write(r *wire.Request) {
 		dr.respond(r, wire.Response{Err: e})
 		return
 	}
-	c := dr.newWrite()
-	*c = pendingWrite{s: s, who: &dr.d.who, sink: dr.d, tag: r.Tag, verb: r.Verb, size: r.Size, start: dr.now}
-	if e := c.reserve(permit, &dr.cmd); e != nil {
+	pw := dr.newWrite()
+	*pw = pendingWrite{s: s, who: &dr.d.who, sink: dr.d, tag: r.Tag, verb: r.Verb, size: r.Size, start: dr.now}
+	if e := pw.reserve(permit, &dr.cmd); e != nil {
 		dr.respond(r, wire.Response{Err: e})
 		return
 	}
-	c.Proposal = consensus.Proposal{
-		Data: dr.encode(r), Deadline: s.timeOf(dr.deadline(r)), Done: c.done,
+	pw.Proposal = consensus.Proposal{
+		Data: dr.encode(r), Deadline: s.timeOf(dr.deadline(r)), Done: pw.done,
 		MaxDelay: maxDelay(r, s.limits.Timeout(r.Timeout)),
 	}
-	if c.checkOrDefer(permit, &dr.cmd) {
-		dr.writes = append(dr.writes, &c.Proposal)
+	if pw.checkOrDefer(permit, &dr.cmd) {
+		dr.writes = append(dr.writes, &pw.Proposal)
 	}
 }
 
@@ -175,7 +177,7 @@ func (dr *doReceiver) deadline(r *wire.Request) int64 {
 	return dr.now + int64(dr.d.s.limits.Timeout(r.Timeout))
 }
 
-// estimateRemaining estimates how many requests remain dr the message, assuming that they have
+// estimateRemaining returns about how many requests remain in the message, assuming that they have
 // the size of the current one. The result determines the size of a slab.
 func (dr *doReceiver) estimateRemaining() int { return min(256, dr.remaining/(dr.req.Size+2)+1) }
 
@@ -203,7 +205,7 @@ func (dr *doReceiver) encode(r *wire.Request) []byte {
 // read adds r to the reads that flush starts. All reads that need a majority share
 // one ReadIndex call.
 func (dr *doReceiver) read(r *wire.Request) {
-	x := readRequest{
+	rr := readRequest{
 		tag: r.Tag, verb: r.Verb, size: r.Size, path: r.Path, limits: r.Limits, rev: r.Rev,
 		start: dr.now, deadline: dr.deadline(r),
 	}
@@ -214,25 +216,25 @@ func (dr *doReceiver) read(r *wire.Request) {
 			dr.respond(r, wire.Response{Err: e})
 			return
 		}
-		x.list = l
-		x.rev = l.scan.Rev
+		rr.list = l
+		rr.rev = l.scan.Rev
 		local = m.Local
 	}
-	if x.rev < 0 {
+	if rr.rev < 0 {
 		dr.respond(r, wire.Response{Err: badRev()})
 		return
 	}
-	if local && x.rev == 0 && !x.list.listsNodes() {
+	if local && rr.rev == 0 && !rr.list.listsNodes() {
 		if e := dr.d.s.checkLocal(); e != nil {
 			dr.respond(r, wire.Response{Err: e})
 			return
 		}
 	}
-	if local || x.rev > 0 {
-		dr.localReads = dr.localReads.add(dr.d, x, dr.estimateRemaining())
+	if local || rr.rev > 0 {
+		dr.localReads = dr.localReads.add(dr.d, rr, dr.estimateRemaining())
 		dr.localReads.needsAge = dr.localReads.needsAge || local
 	} else {
-		dr.quorumReads = dr.quorumReads.add(dr.d, x, dr.estimateRemaining())
+		dr.quorumReads = dr.quorumReads.add(dr.d, rr, dr.estimateRemaining())
 	}
 }
 
@@ -264,14 +266,14 @@ func (dr *doReceiver) await(r *wire.Request) {
 	d := dr.d
 	req := r.Msg.(*doozerpb.AwaitRequest)
 	ctx, cancel := context.WithTimeout(d.ctx, d.s.limits.Timeout(r.Timeout))
-	a := wire.Response{Tag: r.Tag, Verb: r.Verb, Size: r.Size, Start: dr.now}
+	res := wire.Response{Tag: r.Tag, Verb: r.Verb, Size: r.Size, Start: dr.now}
 	d.s.wg.Go(func() {
 		defer cancel()
 		m, e := d.s.hub.Await(ctx, d.who, req)
-		a.Err = e
+		res.Err = e
 		if e == nil {
-			a.Msg = m
+			res.Msg = m
 		}
-		d.deliver(a)
+		d.deliver(res)
 	})
 }

@@ -32,8 +32,8 @@ func (api InProcessAPI) Subscribe(permit access.Permit, g *store.Glob) (*watch.S
 // Commit applies cmd, a write, and returns its rev. It checks no rights, and keeps the author
 // of cmd. The write counts against the share of permit.
 //
-// The revs of conditions on directories must come from this node's state. If cmd is signed and
-// the access rules have changed since, the error is OVERLOADED without a delay.
+// The revs of conditions on directories must come from this node's state. If access.Permit.Stamp
+// has marked cmd, and the access rules have changed since, the error is OVERLOADED without a delay.
 func (api InProcessAPI) Commit(ctx context.Context, permit access.Permit, cmd *store.Command) (int64, *doozerpb.Error) {
 	start := api.s.clock()
 	rev, e := api.s.commit(ctx, permit, cmd)
@@ -49,34 +49,34 @@ func (s *Server) commit(ctx context.Context, permit access.Permit, cmd *store.Co
 	if !ok {
 		deadline = s.now().Add(maxCommitWait)
 	}
-	to := make(responseChan, 1)
-	c := &pendingWrite{s: s, sink: to, verb: wire.VerbTxn}
-	if e := c.reserve(permit, cmd); e != nil {
+	sink := make(responseChan, 1)
+	pw := &pendingWrite{s: s, sink: sink, verb: wire.VerbTxn}
+	if e := pw.reserve(permit, cmd); e != nil {
 		return 0, e
 	}
-	c.Proposal = consensus.Proposal{
+	pw.Proposal = consensus.Proposal{
 		Data:     cmd.Append(make([]byte, 0, cmd.Size())),
 		Deadline: deadline,
-		Done:     func(result any, err error) { c.deliver(c.response(result, err)) },
+		Done:     func(result any, err error) { pw.deliver(pw.response(result, err)) },
 	}
-	if c.mustWait() {
-		if e := c.awaitSteps(ctx); e != nil {
-			c.release()
+	if pw.mustWait() {
+		if e := pw.awaitSteps(ctx); e != nil {
+			pw.release()
 			return 0, e
 		}
 	}
-	proposal := &c.Proposal
+	proposal := &pw.Proposal
 	if s.needsState(cmd) {
 		if e := s.prepareCommit(cmd); e != nil {
-			c.release()
+			pw.release()
 			return 0, e
 		}
-		proposal = &consensus.Proposal{Data: cmd.Append(nil), Deadline: deadline, Done: c.Done}
+		proposal = &consensus.Proposal{Data: cmd.Append(nil), Deadline: deadline, Done: pw.Done}
 	}
 	s.consensus.Propose(proposal)
 	select {
-	case a := <-to:
-		return a.Rev, a.Err
+	case res := <-sink:
+		return res.Rev, res.Err
 	case <-ctx.Done():
 		return 0, wire.Errorf(doozerpb.Code_UNKNOWN_OUTCOME, "the call was canceled before the write completed")
 	}

@@ -24,7 +24,7 @@ func (instantConsensus) Propose(ps ...*consensus.Proposal) {
 	}
 }
 
-func TestWaitingRoom(t *testing.T) {
+func TestSetupQueue(t *testing.T) {
 	for _, stops := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			var (
@@ -32,10 +32,10 @@ func TestWaitingRoom(t *testing.T) {
 				mu    sync.Mutex
 				got   []string
 			)
-			w := newSetupQueue(instantConsensus{}, setUp.Load)
+			q := newSetupQueue(instantConsensus{}, setUp.Load)
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
-			go w.run(ctx)
+			go q.run(ctx)
 			result := func(name string, err error) string { return fmt.Sprint(name, ": ", err) }
 			done := func(name string, err error) {
 				mu.Lock()
@@ -43,7 +43,7 @@ func TestWaitingRoom(t *testing.T) {
 				got = append(got, result(name, err))
 			}
 			write := func(name string, size int, timeout time.Duration) {
-				w.Propose(&consensus.Proposal{Data: make([]byte, size), Deadline: time.Now().Add(timeout), Done: func(_ any, err error) { done(name, err) }})
+				q.Propose(&consensus.Proposal{Data: make([]byte, size), Deadline: time.Now().Add(timeout), Done: func(_ any, err error) { done(name, err) }})
 			}
 			expect := func(want ...string) {
 				t.Helper()
@@ -60,7 +60,7 @@ func TestWaitingRoom(t *testing.T) {
 			write("too much", 1, time.Hour)
 			expect(result("too much", consensus.ErrOverloaded), result("large", consensus.ErrDeadline))
 			write("first", 1, time.Hour)
-			w.ReadIndex(time.Now().Add(time.Hour), func(err error) { done("read", err) })
+			q.ReadIndex(time.Now().Add(time.Hour), func(err error) { done("read", err) })
 			write("second", 1, time.Hour)
 			expect()
 

@@ -25,7 +25,7 @@ import (
 // kept without a key, a short message with an unknown key, and any number of health
 // checks. A token makes a connection known.
 func TestUnknownCallers(t *testing.T) {
-	const maxUnknownBytes = 64 << 10 // as in package gate
+	const maxUnknownBytes = 64 << 10 // as in package admission
 	shown := access.ProvenCredentials{}
 	n := startOn(t, quota.Limits{}, bufconn.Listen(1<<20), func(c *Config) {
 		c.Credentials.Identify = func(credentials.AuthInfo) access.ProvenCredentials { return shown }
