@@ -2,20 +2,22 @@ package failover
 
 import "encoding/json"
 
-// Bid is the contents of the file bid/E/N: the data of a node that is frozen.
+// Bid is the contents of the file bid/E/N. It describes the data with which node N stands in the
+// election of epoch E. The agent freezes its Redis first, so that the data no longer changes.
 type Bid struct {
 	Node string `json:"node"`
 	// Session is the session of the agent that froze the node.
 	Session string `json:"session"`
 	RunID   string `json:"run_id"`
-	// ReplID is the replication history that the node has, up to Offset. Before the
-	// offset Second, that history is the same as ReplID2. Second is -1 if there is
-	// no ReplID2.
-	ReplID           string `json:"replid"`
-	Offset           int64  `json:"offset"`
+	// ReplID is the replication history that the node has, up to Offset.
+	ReplID string `json:"replid"`
+	Offset int64  `json:"offset"`
+	// ReplID2 is the previous history, which is the same as ReplID before SecondReplOffset. That
+	// offset is -1 if there is no ReplID2.
 	ReplID2          string `json:"replid2,omitempty"`
 	SecondReplOffset int64  `json:"second"`
-	Priority         int    `json:"priority"`
+	// Priority is Node.Priority, or 0 if the node has dropped writes.
+	Priority int `json:"priority"`
 	// Source says where the data comes from.
 	Source Source `json:"-"`
 	// DataInMemory reports that the process was a replica or the master of the group and

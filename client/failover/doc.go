@@ -18,16 +18,16 @@
 //
 // # How it works
 //
-// An agent runs beside each Redis ('doozer redis agent'). The agents
-// share all their state in the files of the group. The most important file is the
-// register:
+// An agent runs beside each Redis ('doozer redis agent'). In this package, a node is one such Redis
+// with its agent, not a node of the store. The agents share all their state in the files of the
+// group. The most important file is the register, which names the master:
 //
 //	/redis/G/conf       Conf: the operator's settings
 //	/redis/G/master     Register: the master, or the state of its election
 //	/redis/G/node/N     Node: addresses of Redis N and its agent; written at its start
 //	/redis/G/stat/N     Stat: state of Redis N; written on changes, and regularly during writes
-//	/redis/G/held/N     Held: position that the next master must have reached
-//	/redis/G/spare/N    blanks that make room for a failover in a full store
+//	/redis/G/held/N     Position: the floor, which the next master must have reached
+//	/redis/G/spare/N    padding, which agent N shrinks to make room in a full store
 //	/redis/G/bid/E/N    Bid: data of Redis N in the election that began at rev E
 //	/redis/G/cmd        Cmd: a command from an operator
 //	/redis/G/hist/E     Hist: the failover that began at rev E, and what it lost
@@ -49,6 +49,9 @@
 // stream on extra connections, called the gate. The agent acknowledges only while
 // its session is valid. So Redis itself stops accepting writes when the agent dies,
 // hangs, or loses its connection.
+//
+// Data is compared by positions in Redis's replication stream. A history is the stream of one
+// replication ID, and an offset counts its bytes. A promotion begins a new history.
 //
 // The folder redis has the agent, and redis/DESIGN.md the limits of these guarantees.
 package failover

@@ -67,7 +67,7 @@ func (p Paths) Node(name string) string { return p.dir() + "/node/" + name }
 // Stat returns the path of a node's state.
 func (p Paths) Stat(name string) string { return p.dir() + "/stat/" + name }
 
-// Floor returns the path of the record of a node's data.
+// Floor returns the path of the floor that a node knows. See Position.
 func (p Paths) Floor(name string) string { return p.dir() + "/held/" + name }
 
 // Spare returns the path of the file that keeps room for a node's writes.

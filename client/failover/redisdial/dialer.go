@@ -181,8 +181,7 @@ func noMaster(v failover.View, failed, cause error) error {
 // dials again as after any closed connection.
 var errDropped = fmt.Errorf("the group has another master: %w", io.EOF)
 
-// masterTerm identifies the period of one master. If a node is elected again, another
-// reign begins.
+// masterTerm identifies the period of one master. If a node is elected again, another term begins.
 type masterTerm struct {
 	node, addr, runID, replID string
 	start                     int64
@@ -193,9 +192,9 @@ func masterTermOf(v failover.View) masterTerm {
 	return masterTerm{r.Node, r.Addr, r.RunID, r.ReplID, r.StartOffset}
 }
 
-// termEnded reports whether the reign r is over in v. An empty view does not end it.
-func termEnded(v failover.View, r masterTerm) bool {
-	return v.Epoch != 0 && (!v.Register.Writable() || masterTermOf(v) != r)
+// termEnded reports whether term is over in v. An empty view does not end it.
+func termEnded(v failover.View, term masterTerm) bool {
+	return v.Epoch != 0 && (!v.Register.Writable() || masterTermOf(v) != term)
 }
 
 // conn is a connection to one master.
@@ -258,22 +257,22 @@ type rawConn struct {
 	syscall.Conn
 }
 
-// track registers nc with d. If its master has been replaced, adopt closes nc and
+// track registers nc with d. If its master has been replaced, track closes nc and
 // returns nil.
-func (d *Dialer) track(nc net.Conn, r masterTerm) net.Conn {
-	c := &conn{Conn: nc, d: d, term: r}
+func (d *Dialer) track(nc net.Conn, term masterTerm) net.Conn {
+	c := &conn{Conn: nc, d: d, term: term}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	// If the register changes after this check, the follow goroutine drops the
 	// connection.
-	if termEnded(d.src.View(), r) {
+	if termEnded(d.src.View(), term) {
 		nc.Close()
 		return nil
 	}
 	d.conns[c] = true
 	if d.stopFollowing == nil {
-		ctx, end := context.WithCancel(context.Background())
-		d.stopFollowing = end
+		ctx, stop := context.WithCancel(context.Background())
+		d.stopFollowing = stop
 		go d.follow(ctx)
 	}
 	if raw, ok := nc.(syscall.Conn); ok {

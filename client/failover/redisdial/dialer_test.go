@@ -79,9 +79,9 @@ func read(nc net.Conn) <-chan error {
 	return end
 }
 
-// TestReigns checks that a connection stays open during its master's reign and
-// closes at once when the reign ends.
-func TestReigns(t *testing.T) {
+// TestMasterTerms checks that a connection stays open during its master's term and
+// closes at once when the term ends.
+func TestMasterTerms(t *testing.T) {
 	src := viewtest.New(place(t, "n1", nil), place(t, "n2", nil))
 	d := New(src)
 	ends := map[string]func(){
@@ -93,7 +93,7 @@ func TestReigns(t *testing.T) {
 		src.Run("n1")
 		a, b := dialled(t, d, "n1"), dialled(t, d, "n1")
 		reading := read(a)
-		// These changes don't end a reign.
+		// These changes don't end a term.
 		src.Change(func(v *failover.View) { v.Epoch++; v.Register.State = failover.Switching })
 		src.Change(func(v *failover.View) { v.Epoch++; v.Register.State = failover.Running })
 		src.Change(func(v *failover.View) { v.Fresh = false })
