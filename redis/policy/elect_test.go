@@ -69,37 +69,37 @@ func TestElect(t *testing.T) {
 		}, "c"},
 		{"it has dropped writes", func(_ *View, b, _ *Bid) { dropWrites(b) }, "c"},
 		{"both have dropped writes", func(_ *View, b, c *Bid) { dropWrites(b, c) }, "b"},
-		{"the sound one is below the floor", func(v *View, b, _ *Bid) {
+		{"the complete one is below the floor", func(v *View, b, _ *Bid) {
 			dropWrites(b)
 			v.Nodes[0].Floor = Position{ReplID: "r", Offset: 100}
 		}, "b"},
-		{"unsound with priority 0", func(v *View, b, c *Bid) {
+		{"dropped writes with priority 0", func(v *View, b, c *Bid) {
 			dropWrites(b, c)
 			v.Nodes[1].Priority = 0
 		}, "c"},
-		{"sync, and only an unsound one has the last writes", func(v *View, b, _ *Bid) {
+		{"sync, and only one with dropped writes has the last writes", func(v *View, b, _ *Bid) {
 			dropWrites(b)
 			v.Conf.Sync = 1
 		}, ""},
-		{"sync, and a sound one has them too", func(v *View, b, c *Bid) {
+		{"sync, and a complete one has them too", func(v *View, b, c *Bid) {
 			dropWrites(b)
 			v.Conf.Sync = 1
 			c.Offset = 100
 		}, "c"},
-		{"sync, and the sound one has confirmed every write", func(v *View, b, _ *Bid) {
+		{"sync, and the complete one has confirmed every write", func(v *View, b, _ *Bid) {
 			dropWrites(b)
 			v.Conf.Sync = 2
 		}, "c"},
-		{"the sound one is from an older RDB file", func(_ *View, b, c *Bid) {
+		{"the complete one is from an older RDB file", func(_ *View, b, c *Bid) {
 			dropWrites(b)
 			restart(c)
 		}, "b"},
-		{"the sound one is from an RDB file that has as much", func(_ *View, b, c *Bid) {
+		{"the complete one is from an RDB file that has as much", func(_ *View, b, c *Bid) {
 			dropWrites(b)
 			restart(c)
 			c.Offset = 100
 		}, "c"},
-		{"the sound one is an empty cache", func(v *View, b, c *Bid) {
+		{"the complete one is an empty cache", func(v *View, b, c *Bid) {
 			dropWrites(b)
 			restart(b, c)
 			v.Conf.RestartWaitMs = 0
@@ -140,7 +140,7 @@ func TestElect(t *testing.T) {
 	}
 }
 
-// dropWrites turns bids into those of unsound servers.
+// dropWrites turns bids into those of servers that have dropped writes.
 func dropWrites(bids ...*Bid) {
 	for _, b := range bids {
 		b.DroppedWrites = true
@@ -205,7 +205,7 @@ func TestFirstElection(t *testing.T) {
 		{"a node with priority 0 has the same data", []Bid{bid("a", "r", 100, "", -1), never(bid("b", "r", 100, "", -1))}, "a"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			checkChoice(t, Register{State: Electing}, tt.bids, tt.want)
+			checkWinner(t, Register{State: Electing}, tt.bids, tt.want)
 		})
 	}
 }
@@ -253,13 +253,13 @@ func TestElectionAfterRestore(t *testing.T) {
 				})
 			}
 			tt.change(&bids[0], &bids[1], &bids[2])
-			checkChoice(t, Register{State: Electing, Prev: "a"}, bids, tt.want)
+			checkWinner(t, Register{State: Electing, Prev: "a"}, bids, tt.want)
 		})
 	}
 }
 
-// checkChoice checks the winner of an election, or part of the reason for none.
-func checkChoice(t *testing.T, r Register, bids []Bid, want string) {
+// checkWinner checks the winner of an election, or part of the reason for none.
+func checkWinner(t *testing.T, r Register, bids []Bid, want string) {
 	t.Helper()
 	v := &View{Epoch: 7, Conf: NewConf(len(bids)), HasConf: true, Register: r, Bids: bids}
 	for _, b := range bids {

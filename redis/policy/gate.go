@@ -55,8 +55,8 @@ func OutsideReplicas(v *failover.View, replicas []string) (outside []string) {
 // AnyInGroup reports whether a server of the group must be among some of the master's replicas. all
 // has all of them.
 //
-// It is stricter than Outside: a server is recognized by its port only while its agent reports a
-// link, and only if the outside replicas with that port are too few to explain some.
+// It is stricter than OutsideReplicas: a server is recognized by its port only while its agent
+// reports a link, and only if the outside replicas with that port are too few to explain some.
 func AnyInGroup(v *failover.View, some, all []string) bool {
 	linked := *v
 	linked.Nodes = slices.DeleteFunc(slices.Clone(v.Nodes), func(n failover.NodeView) bool {

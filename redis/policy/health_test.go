@@ -86,7 +86,7 @@ func TestReturningNetwork(t *testing.T) {
 	}
 }
 
-func TestDoomed(t *testing.T) {
+func TestShouldPauseWrites(t *testing.T) {
 	alone, missed := Connectivity{NoReplica: true, NoStore: true}, Connectivity{NoReplica: true}
 	promised := func(age time.Duration) Connectivity {
 		return Connectivity{NoReplica: true, NoStore: true, Promised: true, PromiseAge: age}
@@ -104,7 +104,7 @@ func TestDoomed(t *testing.T) {
 		{"the same in a group of two", alone, func(s *Situation) { s.View.Nodes, s.View.Conf.Nodes = s.View.Nodes[:2], 2 }, true},
 		{"the same while paused", alone, func(s *Situation) { s.View.Conf.Paused = true }, false},
 		{"the same with outdated offsets", alone, func(s *Situation) { s.View.Register.StartOffset = 71 }, true},
-		{"the same without an heir", alone, func(s *Situation) { s.View.Nodes[1].Priority, s.View.Nodes[2].Stat.CopyComplete = 0, false }, false},
+		{"the same without a successor", alone, func(s *Situation) { s.View.Nodes[1].Priority, s.View.Nodes[2].Stat.CopyComplete = 0, false }, false},
 		{"the same in a switch", alone, func(s *Situation) { s.View.Register.State = Switching }, false},
 		{"without the store alone", Connectivity{NoStore: true}, func(*Situation) {}, false},
 		{"missed by its replicas", missed, func(*Situation) {}, true},
@@ -123,7 +123,7 @@ func TestDoomed(t *testing.T) {
 			t.Errorf("%s: got %t", tt.name, got)
 		}
 		if s.View.CutOff() != nil {
-			t.Errorf("%s: Doomed has changed the view", tt.name)
+			t.Errorf("%s: ShouldPauseWrites has changed the view", tt.name)
 		}
 	}
 }

@@ -11,11 +11,11 @@ import (
 // DivergedAt returns the failover that ended the history of a Redis, if that Redis has
 // more of the history than the node that was promoted. No other server has the
 // additional writes.
-func DivergedAt(v *failover.View, own *RedisState) *failover.Hist {
+func DivergedAt(v *failover.View, local *RedisState) *failover.Hist {
 	for i := len(v.History) - 1; i >= 0; i-- {
 		h := &v.History[i]
-		if h.ReplID != "" && h.ReplID == own.ReplID && h.NewReplID != own.ReplID {
-			if own.Offset > h.Offset {
+		if h.ReplID != "" && h.ReplID == local.ReplID && h.NewReplID != local.ReplID {
+			if local.Offset > h.Offset {
 				return h
 			}
 			return nil
@@ -56,35 +56,36 @@ func locate(v *failover.View, id string, offset int64) (at int64, whole bool) {
 
 // MayHaveUniqueData reports whether a Redis may have keys that the current master lacks, and
 // would lose them by becoming a replica.
-func MayHaveUniqueData(v *failover.View, own *RedisState) bool {
+func MayHaveUniqueData(v *failover.View, local *RedisState) bool {
 	switch {
-	case DivergedAt(v, own) != nil:
+	case DivergedAt(v, local) != nil:
 		return true
-	case own.Keys == 0 || own.CopyIncomplete:
+	case local.Keys == 0 || local.CopyIncomplete:
 		return false
-	case own.OnlyRecordedHistory && masterHasAllOf(v, own.RecordedReplID):
+	case local.OnlyRecordedHistory && masterHasAllOf(v, local.RecordedReplID):
 		return false
-	case inheritedByMaster(v, own):
+	case inheritedByMaster(v, local):
 		return false
 	}
-	if own.ReplID2 != "" && own.Offset < own.SecondReplOffset {
+	if local.ReplID2 != "" && local.Offset < local.SecondReplOffset {
 		// Redis has not written anything since its promotion.
-		if _, whole := locate(v, own.ReplID2, own.Offset); whole {
+		if _, whole := locate(v, local.ReplID2, local.Offset); whole {
 			return false
 		}
 	}
-	_, whole := locate(v, own.ReplID, own.Offset)
+	_, whole := locate(v, local.ReplID, local.Offset)
 	return !whole
 }
 
-// inheritedByMaster reports whether the Hist.Kept of the master includes the position of a Redis.
-func inheritedByMaster(v *failover.View, own *RedisState) bool {
+// inheritedByMaster reports whether the master began with all data of a Redis, according to
+// Hist.Inherited.
+func inheritedByMaster(v *failover.View, local *RedisState) bool {
 	return slices.ContainsFunc(v.History, func(h failover.Hist) bool {
 		if h.NewReplID != v.Register.ReplID {
 			return false
 		}
 		before := failover.View{Register: failover.Register{ReplID: h.Inherited.ReplID}, History: v.History}
-		at, whole := locate(&before, own.ReplID, own.Offset)
+		at, whole := locate(&before, local.ReplID, local.Offset)
 		return whole && at <= h.Inherited.Offset
 	})
 }
@@ -105,7 +106,7 @@ func masterHasAllOf(v *failover.View, id string) bool {
 
 // passedOn reports whether the new master began with every write of the history id.
 func passedOn(h *failover.Hist, id string) bool {
-	if _, unsound := h.Lost[h.To]; unsound || h.AcceptedLoss {
+	if _, droppedWrites := h.Lost[h.To]; droppedWrites || h.AcceptedLoss {
 		return false
 	}
 	if h.HandedOver {
@@ -116,8 +117,8 @@ func passedOn(h *failover.Hist, id string) bool {
 
 // HasGroupHistory reports whether the history of a Redis is, or once was, the history of the
 // group.
-func HasGroupHistory(v *failover.View, own *RedisState) bool {
-	return isGroupHistory(v, own.ReplID) || isGroupHistory(v, own.ReplID2)
+func HasGroupHistory(v *failover.View, local *RedisState) bool {
+	return isGroupHistory(v, local.ReplID) || isGroupHistory(v, local.ReplID2)
 }
 
 func isGroupHistory(v *failover.View, id string) bool {

@@ -25,19 +25,19 @@ func TestFormerReplica(t *testing.T) {
 		{"a switch and a crash", []Hist{switched("x", "y"), {ReplID: "y", Offset: 900, NewReplID: "z"}}, true},
 		{"a crash and a switch", []Hist{{ReplID: "x", Offset: 900, NewReplID: "y"}, switched("y", "z")}, true},
 		{"a crash and an orderly restart", []Hist{{ReplID: "x", Offset: 900, NewReplID: "y"}, stopped("y", "z")}, true},
-		{"an unsound heir", []Hist{{ReplID: "x", NewReplID: "z", HandedOver: true, To: "b", Lost: map[string]DataLoss{"b": {}}}}, true},
+		{"a successor that has dropped writes", []Hist{{ReplID: "x", NewReplID: "z", HandedOver: true, To: "b", Lost: map[string]DataLoss{"b": {}}}}, true},
 		{"an accepted loss", []Hist{{NewReplID: "z", Inherited: Position{ReplID: "x", OrderlyStopEpoch: 7}, AcceptedLoss: true}}, true},
 	} {
 		v := View{Register: Register{ReplID: "z"}, History: tt.history}
-		own := RedisState{ReplID: "new", Keys: 1, OnlyRecordedHistory: true, RecordedReplID: "x", RecordedOffset: 100}
-		if got := MayHaveUniqueData(&v, &own); got != tt.want {
+		rs := RedisState{ReplID: "new", Keys: 1, OnlyRecordedHistory: true, RecordedReplID: "x", RecordedOffset: 100}
+		if got := MayHaveUniqueData(&v, &rs); got != tt.want {
 			t.Errorf("after %s, Alone = %t, want %t", tt.name, got, tt.want)
 		}
 	}
 }
 
-// TestKeptEveryWrite checks when a new master claims every write of the old master "a".
-func TestKeptEveryWrite(t *testing.T) {
+// TestInheritedEveryWrite checks when a new master claims every write of the old master "a".
+func TestInheritedEveryWrite(t *testing.T) {
 	file := func(node string, offset int64, source Source) Bid {
 		return Bid{Node: node, Source: source, Keys: 1, RecordedReplID: "x", RecordedOffset: offset}
 	}
@@ -45,7 +45,7 @@ func TestKeptEveryWrite(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		orderly bool
-		own     RedisState
+		rs      RedisState
 		bid     Bid
 		want    bool
 	}{
@@ -60,7 +60,7 @@ func TestKeptEveryWrite(t *testing.T) {
 		{"a replica that once was a master, after a crash", false, RedisState{OrderlyStop: true}, replica, false},
 		{"its process, which continues the history", true, RedisState{ReplID: "x"}, Bid{Node: "a", ReplID: "x", Offset: 100}, false},
 	} {
-		s := Situation{Local: tt.own, View: View{
+		s := Situation{Local: tt.rs, View: View{
 			Register: Register{State: Promoting, Election: 7, Prev: "a", ReplID: "x", OrderlyStop: tt.orderly},
 			Nodes:    []NodeView{{Floor: Position{ReplID: "x", Offset: 100}}},
 		}}
@@ -70,8 +70,8 @@ func TestKeptEveryWrite(t *testing.T) {
 	}
 }
 
-// TestKeptByLaterMaster checks that an RDB file is spared a copy only by the current master.
-func TestKeptByLaterMaster(t *testing.T) {
+// TestInheritedByLaterMaster checks that an RDB file is spared a copy only by the current master.
+func TestInheritedByLaterMaster(t *testing.T) {
 	history := []Hist{{ReplID: "w", Offset: 50, NewReplID: "x"}, {NewReplID: "y", Inherited: Position{ReplID: "x", Offset: 100}}}
 	for master, want := range map[string]bool{"y": false, "z": true} {
 		v := View{Register: Register{ReplID: master}, History: history}

@@ -96,8 +96,8 @@ func TestSwitchAvoidsReplicaWithoutMaster(t *testing.T) {
 }
 
 // runningGroup returns the situation of a node in a group whose master is a.
-func runningGroup(name string, own RedisState) Situation {
-	s := Situation{Name: name, Session: "s" + name, SessionValid: true, SinceAutoFailover: time.Hour, Local: own}
+func runningGroup(name string, rs RedisState) Situation {
+	s := Situation{Name: name, Session: "s" + name, SessionValid: true, SinceAutoFailover: time.Hour, Local: rs}
 	s.View = View{Epoch: 7, Conf: NewConf(2), HasConf: true, MasterAlive: true, Fresh: true}
 	s.View.Register = Register{State: Running, Node: "a", Addr: "h:1", Session: "sa", RunID: "ra", ReplID: "r"}
 	return s
@@ -122,7 +122,7 @@ func TestPromoteReplacesMasterThatCantSave(t *testing.T) {
 func TestPrevEnd(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
-		own     RedisState
+		rs      RedisState
 		session string
 		want    int64
 	}{
@@ -132,7 +132,7 @@ func TestPrevEnd(t *testing.T) {
 		{"running", RedisState{Up: true, RunID: "ra"}, "sa", 0},
 		{"exited after the session", RedisState{Dead: true, RunID: "ra"}, "new", 0},
 	} {
-		s := runningGroup("a", tt.own)
+		s := runningGroup("a", tt.rs)
 		s.Session = tt.session
 		s.GateOffset = 90
 		if got := s.startElection("", true).Next.PrevEnd; got != tt.want {
@@ -156,9 +156,9 @@ func TestReplicaLeavesAddress(t *testing.T) {
 		{OccupantOther, "", Idle},
 		{OccupantMaster, "", Replicate},
 	} {
-		own := RedisState{Up: true, ReplID: "r", MasterAddr: "h:1", Link: tt.link}
+		rs := RedisState{Up: true, ReplID: "r", MasterAddr: "h:1", Link: tt.link}
 		if tt.link == "" {
-			own = RedisState{Up: true, ReplID: "r", Fenced: true, Link: "down"}
+			rs = RedisState{Up: true, ReplID: "r", Fenced: true, Link: "down"}
 		}
 		for name, change := range map[string]func(*Situation){
 			"as usual":                 func(*Situation) {},
@@ -166,7 +166,7 @@ func TestReplicaLeavesAddress(t *testing.T) {
 			"with a promise":           func(s *Situation) { s.View.MasterAlive, s.BoundByPromise = false, true },
 			"paused, without an agent": func(s *Situation) { s.View.MasterAlive, s.View.Conf.Paused = false, true },
 		} {
-			s := runningGroup("b", own)
+			s := runningGroup("b", rs)
 			s.Occupant = tt.occupant
 			change(&s)
 			if got := Decide(s).Kind; got != tt.want {

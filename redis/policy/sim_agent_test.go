@@ -66,7 +66,7 @@ func (w *world) demoteOthers(a *simAgent) {
 		n, ok := v.Node(o.name)
 		reachable := r.up && !r.hung && !r.blocked
 		abandoned := ok && !n.Alive && o.name != v.Register.Node
-		if abandoned && reachable && r.master && HasGroupHistory(&v, new(r.own())) {
+		if abandoned && reachable && r.master && HasGroupHistory(&v, new(r.state())) {
 			w.logf("%s demotes %s", a.name, o.name)
 			r.master = false
 			r.fenced = true
@@ -87,7 +87,7 @@ func (w *world) inspect(a *simAgent) {
 	case r.hung:
 		a.local = RedisState{Hung: true, RunID: fmt.Sprint(r.runID), Killable: a.killed != r.runID}
 	default:
-		a.local = r.own()
+		a.local = r.state()
 		w.fitGate(a)
 		v := w.view(a.version)
 		if v.Register.State == Running && (v.Register.Node == a.name && r.master && v.Register.RunID == fmt.Sprint(r.runID)) {
@@ -137,12 +137,12 @@ func (w *world) register(a *simAgent) {
 
 // publish usually writes the state of the Redis if it has changed.
 func (w *world) publish(a *simAgent) {
-	own := &a.local
-	s := Stat{Role: RoleDown, Link: own.Link}
-	if own.Up && !own.Loading {
-		s = Stat{Role: RoleReplica, ReplID: own.ReplID, Link: own.Link, RunID: own.RunID, CopyComplete: !own.CopyIncomplete, Offset: own.Offset}
+	rs := &a.local
+	s := Stat{Role: RoleDown, Link: rs.Link}
+	if rs.Up && !rs.Loading {
+		s = Stat{Role: RoleReplica, ReplID: rs.ReplID, Link: rs.Link, RunID: rs.RunID, CopyComplete: !rs.CopyIncomplete, Offset: rs.Offset}
 	}
-	if own.Master {
+	if rs.Master {
 		s.Role, s.CopyComplete = RoleMaster, false
 	}
 	if v := w.view(a.version); a.silentFor > 0 && a.askedEpoch == v.Epoch {
@@ -150,10 +150,10 @@ func (w *world) publish(a *simAgent) {
 		s.NoMaster = NoMaster(v.Conf, ms(a.silentFor), w.validFor(a))
 		s.Epoch = v.Epoch
 	}
-	s.Loading = own.Loading
-	s.Slow = own.Slow
+	s.Loading = rs.Loading
+	s.Slow = rs.Slow
 	s.DiskStalled = a.dir.stalled()
-	if !own.Master && own.DiskError != "" || s.DiskStalled {
+	if !rs.Master && rs.DiskError != "" || s.DiskStalled {
 		s.Note = "its disk fails"
 	}
 	told := a.stat
@@ -205,7 +205,7 @@ func (w *world) situation(a *simAgent) Situation {
 	return s
 }
 
-// probeMaster simulates the occupant of witness.run in package agent.
+// probeMaster simulates the occupant of masterProbe.run in package agent.
 func (w *world) probeMaster(a *simAgent, v *View) {
 	r := &v.Register
 	if !r.Writable() || r.Node == a.name {
@@ -291,7 +291,7 @@ func (w *world) act(a *simAgent) {
 		}
 		w.inspect(a)
 	case Replicate:
-		if r.master && MayHaveUniqueData(&s.View, new(r.own())) && a.saved != s.View.Epoch {
+		if r.master && MayHaveUniqueData(&s.View, new(r.state())) && a.saved != s.View.Epoch {
 			r.shut = true
 			w.inspect(a)
 			return
@@ -349,12 +349,12 @@ func (w *world) act(a *simAgent) {
 }
 
 // killHung simulates Agent.kill in package agent.
-func (w *world) killHung(a *simAgent, s *Situation, heir *simRedis) {
-	if !heir.up || heir.hung || heir.partial || heir.replid != s.View.Register.ReplID {
+func (w *world) killHung(a *simAgent, s *Situation, successor *simRedis) {
+	if !successor.up || successor.hung || successor.partial || successor.replid != s.View.Register.ReplID {
 		return
 	}
 	a.killed = a.redis.runID
-	if heir.offset() >= s.GateOffset && w.chance(80) {
+	if successor.offset() >= s.GateOffset && w.chance(80) {
 		w.checkKill(a.redis)
 		w.kill(a.redis)
 	}
@@ -535,24 +535,24 @@ func (w *world) handOver(a *simAgent, s *Situation, addr string) {
 		return
 	}
 	t.shut = true
-	run := t.own().RunID
+	run := t.state().RunID
 	w.promote(t)
-	own := t.own()
+	rs := t.state()
 	w.storeDown = w.storeDown || w.storeEnds
 	if !w.calm && w.chance(5) {
 		w.kill(t)
 		w.boot(t) // the register then names a process that exited
 	}
-	own.RunID = run
+	rs.RunID = run
 	if w.chance(90) { // otherwise it does not write the register in time
-		w.writeRegister(a, s, new(s.HandedOver(own)))
+		w.writeRegister(a, s, new(s.HandedOver(rs)))
 	}
 	switch {
 	case !a.up:
-	case w.current.ReplID == own.ReplID:
-		recorded(a.recorder.HandedOver(&a.local, &own, w.time()))
+	case w.current.ReplID == rs.ReplID:
+		recorded(a.recorder.HandedOver(&a.local, &rs, w.time()))
 	default:
-		recorded(a.recorder.UpdateOrigin(&s.View, &own))
+		recorded(a.recorder.UpdateOrigin(&s.View, &rs))
 		recorded(a.recorder.Demoted(&a.local, w.info(r)))
 	}
 }

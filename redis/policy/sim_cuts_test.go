@@ -126,7 +126,7 @@ func (u *simUsers) cutBriefly() {
 func (u *simUsers) flap() {
 	everything := u.chance(75)
 	cut := func() {
-		u.doomed = 0 // the replicas have caught up
+		u.unreplicatedMs = 0 // the replicas have caught up
 		if everything {
 			u.isolate(u.m)
 		}
@@ -135,7 +135,7 @@ func (u *simUsers) flap() {
 	for range 1 + u.rng.IntN(3) {
 		cut()
 		u.run(simAckLag+u.rng.IntN(u.ttl()/5+1), nil)
-		u.checkDoomed()
+		u.checkUnreplicated()
 		u.m.redis.isolated = false
 		u.block(false)
 		u.run(u.rng.IntN(1001), nil)

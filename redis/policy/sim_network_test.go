@@ -11,7 +11,8 @@ import (
 )
 
 // This file has what agents do about the network beside their loops: they ask the master, pause
-// doomed writes, and request promises. The times are the slowest that package agent allows.
+// writes that would be lost, and request promises. The times are the slowest that package agent
+// allows.
 
 const (
 	simAsk      = 1500 // the timeout of a request to the master
@@ -73,11 +74,11 @@ func (w *world) tendContact(a *simAgent) {
 	v := w.view(a.version)
 	w.askMaster(a, &v)
 	c := w.contact(a, &v)
-	w.pauseDoomed(a, &v, c)
+	w.pauseWrites(a, &v, c)
 	w.requestPromises(a, &v, c.NoStore)
 }
 
-// askMaster simulates the requests of witness.run in package agent.
+// askMaster simulates the requests of masterProbe.run in package agent.
 func (w *world) askMaster(a *simAgent, v *View) {
 	r := &v.Register
 	if a.askedEpoch != v.Epoch || !r.Writable() || r.Node == a.name {
@@ -122,8 +123,8 @@ func (w *world) contact(a *simAgent, v *View) Connectivity {
 	return c
 }
 
-// pauseDoomed simulates pauser.run in package agent.
-func (w *world) pauseDoomed(a *simAgent, v *View, c Connectivity) {
+// pauseWrites simulates pauser.run in package agent.
+func (w *world) pauseWrites(a *simAgent, v *View, c Connectivity) {
 	s := Situation{View: *v, Name: a.name, SinceAutoFailover: time.Hour}
 	s.View.Fresh = true
 	if a.gate && ShouldPauseWrites(s, c) {
@@ -154,8 +155,8 @@ func (w *world) requestPromises(a *simAgent, v *View, hurried bool) {
 	}
 }
 
-// cutFromStore cuts a host off from the store. The last heartbeat of its agent may be a third of the
-// TTL old, and the agent keeps a margin.
+// cutFromStore cuts a host off from the store. The last heartbeat of its agent may be a third of
+// the TTL old, and the agent keeps a margin.
 func (w *world) cutFromStore(a *simAgent) {
 	a.storeless = true
 	w.sessions[a.session].deadline -= w.ttl()/10 + w.rng.IntN(w.ttl()/3)
@@ -193,9 +194,9 @@ func (w *world) publishOffsets() {
 type simUsers struct {
 	*world
 	m *simAgent
-	// doomed is the time for which m has acknowledged writes that no replica could receive.
-	doomed   int
-	rejected bool
+	// unreplicatedMs is the time for which m has acknowledged writes that no replica could receive.
+	unreplicatedMs int
+	rejected       bool
 	// elections counts those that have begun.
 	elections int
 }
@@ -214,7 +215,7 @@ func (u *simUsers) run(d int, done func() bool) bool {
 		case !u.acceptsWrites(u.m):
 			u.rejected = true
 		case r.blocked && u.now >= r.pausedUntil:
-			u.doomed += 100
+			u.unreplicatedMs += 100
 		}
 		for _, a := range u.agents {
 			if a.hasStore() {
@@ -235,7 +236,7 @@ func (u *simUsers) failf(format string, args ...any) {
 }
 
 // expectFailover demands that another server accepts writes within d milliseconds, and calls
-// checkDoomed.
+// checkUnreplicated.
 func (u *simUsers) expectFailover(d int) {
 	replaced := func() bool {
 		return slices.ContainsFunc(u.agents, func(a *simAgent) bool { return a != u.m && u.acceptsWrites(a) })
@@ -243,13 +244,13 @@ func (u *simUsers) expectFailover(d int) {
 	if !u.run(d, replaced) {
 		u.failf("no other server accepts writes after %d ms", d)
 	}
-	u.checkDoomed()
+	u.checkUnreplicated()
 }
 
-// checkDoomed demands that the master has acknowledged doomed writes for at most 3 s.
-func (u *simUsers) checkDoomed() {
-	if u.doomed > 3000 {
-		u.failf("%s has acknowledged doomed writes for %d ms", u.m.name, u.doomed)
+// checkUnreplicated demands that the master has acknowledged such writes for at most 3 s.
+func (u *simUsers) checkUnreplicated() {
+	if u.unreplicatedMs > 3000 {
+		u.failf("%s has acknowledged unreplicated writes for %d ms", u.m.name, u.unreplicatedMs)
 	}
 }
 

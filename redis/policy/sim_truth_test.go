@@ -72,7 +72,8 @@ func TestManualNamesEachWait(t *testing.T) {
 // settleTime is the time that the manual gives an agent to record a file.
 const settleTime = 10_000
 
-// simServerHistory describes the life of a server since it last joined a master. It outlasts a restart.
+// simServerHistory describes the life of a server since it last joined a master. It outlasts a
+// restart.
 type simServerHistory struct {
 	history string // the last one that its agent has seen
 	watched int    // for how long its agent has seen it in that history, without a rewrite

@@ -210,7 +210,7 @@ func (r *simRedis) offset() int64 {
 	return int64(len(r.log) - r.base)
 }
 
-func (r *simRedis) own() RedisState {
+func (r *simRedis) state() RedisState {
 	return RedisState{
 		Up:               true,
 		Loading:          r.loading,
