@@ -11,8 +11,8 @@ import (
 	"github.com/doozer-store/doozer/internal/keys"
 )
 
-// certChains are the chains on which one connection to Redis depends. Open connections outlive
-// them, so nothing else shows that they expire.
+// certChains are the certificate chains with which one connection to Redis was made. A connection
+// stays open after its certificates have expired, so the agent checks them itself.
 type certChains struct {
 	redis []*x509.Certificate
 	agent []*x509.Certificate // nil unless Redis has asked for it

@@ -28,7 +28,8 @@ func SavedCopyFile(group string, epoch int64) string {
 	return fmt.Sprintf("kept-%s-%d.rdb", group, epoch)
 }
 
-// copySaver are the saved copies of all data in this Redis. Only the loop uses them.
+// copySaver saves all data of this Redis as an RDB file, before a master's data replaces it. Only
+// the loop uses it.
 type copySaver struct {
 	*env
 	state *observedState
@@ -129,7 +130,7 @@ func (c *copySaver) copyTo(ctx context.Context, w io.Writer) (size int64, err er
 	return replica.Copy(ctx, c.redis.target, w)
 }
 
-// diskWriter makes each write to a file through copies.onDisk.
+// diskWriter makes each write to a file through copySaver.onDisk.
 type diskWriter struct {
 	file   *os.File
 	onDisk func(func() error) error

@@ -23,12 +23,12 @@ import (
 //
 //	the records below               written in the background; read only in Open
 //	the configuration of Redis      the last result counts; awaited until the node has joined
-//	passwords and certificates      the last result counts (the command reads them)
+//	passwords and certificates      the last result counts (the program doozer reads them)
 //	the size of a running SAVE      the last result counts (the probe reads it)
 //	the append-only file            read once for each process; given up after stall.Limit
 //	lost commands and copies        awaited; given up after stall.Limit if the master is lost
 //
-// The hook runs on its own goroutine, and the command's log has a queue.
+// The hook runs on its own goroutine, and the program's log has a queue.
 
 // The records in the agent's directory, besides those of package position.
 const (
@@ -50,8 +50,8 @@ func (a *Agent) markStall(s *failover.Stat) {
 	}
 }
 
-// recordFiles has the small files of an agent by their names. It implements position.Dir, and is
-// safe for concurrent use.
+// recordFiles has the small files in the agent's directory by their names. It implements
+// position.Dir, and is safe for concurrent use.
 type recordFiles map[string]*stall.File
 
 // openRecords reads the records in dir. An unreadable one counts as empty.

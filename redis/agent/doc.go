@@ -1,16 +1,36 @@
-// Package agent (internal to doozer) implements the process that runs beside each Redis of a
-// group, for 'doozer redis agent'.
+// Package agent (internal to doozer) implements the process that runs beside each Redis of a group,
+// for 'doozer redis agent'.
 //
-// An agent registers its Redis, keeps the master's gate open while that is allowed,
-// detects the loss of a master, and carries out its part of a failover. policy.Decide
-// chooses each action; this package executes it.
+// The agents of a group agree on its master through a file in the store, the register. A master
+// accepts writes only while its agent keeps the gate open: connections that Redis counts as
+// replicas, and that it needs for min-replicas-to-write. Package failover describes the files,
+// package policy has the other terms, and ../DESIGN.md the guarantees.
+//
+// An agent registers its Redis, keeps the master's gate open while that is allowed, detects the
+// failure of a master, and carries out its part of a failover. policy.Decide chooses each action;
+// this package executes it.
 //
 //	a, err := agent.Open(ctx, agent.Config{Store: c, Group: "g", Name: "n1", Redis: "127.0.0.1:6379"})
 //	err = a.Run(ctx)
 //
+// # Parts
+//
+// One goroutine, called the loop, observes Redis, decides and acts: see loop.go and exec.go.
+// Whatever must continue while the loop waits has its own goroutine:
+//
+//	livenessProbe    finds out whether the local Redis runs, hangs or has exited
+//	masterProbe      finds out who answers at the address of another node's master
+//	sessionTracker   follows the agent's session
+//	statPublisher    writes the state of the node to the store
+//	floorKeeper      writes the floor to disk during an outage of the store
+//	oldMasterFencer  fences replaced masters that have no agent
+//	changeHook       runs the command of --on-change
+//	lagExtender      keeps an open gate effective after a slow command
+//	writePauser      makes writes wait while a failover would lose them
+//
 // # Requirements for Redis
 //
-// Redis must always start as a replica without a master ('replicaof 127.0.0.1 0' in
-// its configuration). The agent changes settings at run time only and never writes
-// them to the configuration file.
+// Redis must always start as a replica without a master ('replicaof 127.0.0.1 0' in its
+// configuration). That line is the boot fence. The agent changes settings at run time only and
+// never writes them to the configuration file.
 package agent

@@ -57,8 +57,8 @@ const (
 	// slowFor is the time for which Redis still counts as slow afterwards. The other
 	// agents need it to withdraw their reports that the master does not answer.
 	slowFor = 3 * time.Second
-	// pauseCheckEvery is the interval at which a master checks whether its writes are doomed.
-	// pauseLength is the length of one pause of such writes. It outlasts a late check.
+	// pauseCheckEvery is the interval at which a master checks whether a failover would lose its
+	// writes. pauseLength is the length of one pause of such writes. It outlasts a late check.
 	pauseCheckEvery = 200 * time.Millisecond
 	pauseLength     = 600 * time.Millisecond
 	// stepDownPause is the pause of writes that begins when a master steps down. It outlasts closing

@@ -10,9 +10,9 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 )
 
-// TestDoomedWritesWait checks that a master makes writes wait while it has lost its replica and the
-// store, and that they succeed afterwards.
-func TestDoomedWritesWait(t *testing.T) {
+// TestUnreplicatedWritesWait checks that a master makes writes wait while it has lost its replica
+// and the store, and that they succeed afterwards.
+func TestUnreplicatedWritesWait(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 2, nil)
 	m, _ := g.awaitMaster(0)

@@ -228,8 +228,8 @@ func TestInfoOvertakesStream(t *testing.T) {
 			return lastPing, lastWrite
 		}
 		v := failover.View{Register: failover.Register{State: failover.Running, ReplID: "a"}}
-		own := policy.RedisState{Master: true, ShuttingDown: true, GateOpen: true, ReplID: "a", Offset: lastPing}
-		f.update(t.Context(), &v, &own, true)
+		local := policy.RedisState{Master: true, ShuttingDown: true, GateOpen: true, ReplID: "a", Offset: lastPing}
+		f.update(t.Context(), &v, &local, true)
 		if f.known.Offset != lastWrite {
 			t.Errorf("the floor after update is %d, want %d", f.known.Offset, lastWrite)
 		}

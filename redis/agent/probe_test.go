@@ -60,17 +60,17 @@ func TestStatusNote(t *testing.T) {
 	s := &policy.Situation{View: failover.View{Register: failover.Register{State: failover.Electing}}}
 	act := &policy.Action{Kind: policy.Idle, Why: "no bids"}
 	for _, tt := range []struct {
-		own  policy.RedisState
-		want string
+		local policy.RedisState
+		want  string
 	}{
 		{policy.RedisState{Up: true}, "no bids"},
 		{policy.RedisState{Up: true, Loading: true}, "Redis is loading its data"},
 		{policy.RedisState{Dead: true}, "the Redis process has exited"},
 		{policy.RedisState{Dead: true, Killed: true}, killedWhy},
 	} {
-		a := &Agent{state: &observedState{local: tt.own}}
+		a := &Agent{state: &observedState{local: tt.local}}
 		if got := a.statusNote(s, act); got != tt.want {
-			t.Errorf("%+v: %q, want %q", tt.own, got, tt.want)
+			t.Errorf("%+v: %q, want %q", tt.local, got, tt.want)
 		}
 	}
 }

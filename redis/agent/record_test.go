@@ -47,8 +47,8 @@ func ledBy(name string) *failover.View {
 func TestStrayMaster(t *testing.T) {
 	for r, want := range map[failover.Register]bool{{Node: "a"}: false, {Node: "b", To: "a"}: false, {Node: "b"}: true} {
 		file := newRecorder(t)
-		for _, own := range []policy.RedisState{{AOFEnabled: true, ReplID: "x", Link: "up"}, {AOFEnabled: true, ReplID: "y", Master: true}} {
-			if err := file.Update(&failover.View{Register: r}, &own, position.Info{}); err != nil {
+		for _, local := range []policy.RedisState{{AOFEnabled: true, ReplID: "x", Link: "up"}, {AOFEnabled: true, ReplID: "y", Master: true}} {
+			if err := file.Update(&failover.View{Register: r}, &local, position.Info{}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -66,8 +66,8 @@ func TestStrayMaster(t *testing.T) {
 func TestFinalPosition(t *testing.T) {
 	file := newRecorder(t)
 	record := func(base int64, final bool) {
-		own := policy.RedisState{RunID: "1", Master: true, AOFEnabled: true, ReplID: "x", ShuttingDown: final}
-		if err := file.Update(ledBy("a"), &own, position.Info{Size: 500, BaseSize: base}); err != nil {
+		local := policy.RedisState{RunID: "1", Master: true, AOFEnabled: true, ReplID: "x", ShuttingDown: final}
+		if err := file.Update(ledBy("a"), &local, position.Info{Size: 500, BaseSize: base}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -80,14 +80,14 @@ func TestFinalPosition(t *testing.T) {
 	}
 	check := func(process string, keys, size int64, want string) {
 		t.Helper()
-		o := policy.RedisState{RunID: process, Source: failover.SourceUncheckedFile, AOFEnabled: true, Keys: keys}
-		file.Recall(&o, position.Info{Size: size, BaseSize: 88}, read)
-		b := file.Bid(ledBy("a"), &o)
+		rs := policy.RedisState{RunID: process, Source: failover.SourceUncheckedFile, AOFEnabled: true, Keys: keys}
+		file.Recall(&rs, position.Info{Size: size, BaseSize: 88}, read)
+		b := file.Bid(ledBy("a"), &rs)
 		cut := b.Source == failover.SourceCutFile
 		if cut && b.RecordedReplID != "" {
 			t.Errorf("a shortened file has a position: %+v", b)
 		}
-		if got := fmt.Sprint(o.OrderlyStop, o.OnlyRecordedHistory, cut); got != want {
+		if got := fmt.Sprint(rs.OrderlyStop, rs.OnlyRecordedHistory, cut); got != want {
 			t.Errorf("with %d keys in %d bytes, Final, Held and cut are %s, want %s", keys, size, got, want)
 		}
 	}
@@ -188,8 +188,8 @@ func TestRecordKeepsUpWithFloor(t *testing.T) {
 		{1300, "y", false, false},
 		{1400, "y", true, true},
 	} {
-		own := policy.RedisState{Master: true, AOFEnabled: true, ReplID: step.history, Offset: step.ms, GateOpen: step.gateOpen}
-		if err := file.Update(v, &own, position.Info{At: time.UnixMilli(step.ms)}); err != nil {
+		local := policy.RedisState{Master: true, AOFEnabled: true, ReplID: step.history, Offset: step.ms, GateOpen: step.gateOpen}
+		if err := file.Update(v, &local, position.Info{At: time.UnixMilli(step.ms)}); err != nil {
 			t.Fatal(err)
 		}
 		if got := file.record().Offset == step.ms; got != step.want {

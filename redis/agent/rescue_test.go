@@ -151,7 +151,7 @@ func TestExpirationsAreNoLostWrites(t *testing.T) {
 			if _, err := p.Exec(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			own := parseInfo(old.Do("INFO")).redisState()
+			rs := parseInfo(old.Do("INFO")).redisState()
 			old.Do("CLIENT", "UNPAUSE")
 			old.Until("all have expired", func() bool {
 				return old.Info("expired_keys") != "0" && (noFieldTTL != nil || old.Do("DBSIZE")+old.Do("HLEN", "shared") == "11")
@@ -161,8 +161,8 @@ func TestExpirationsAreNoLostWrites(t *testing.T) {
 				old.Do("SADD", "ended", "session")
 			}
 
-			r := rescuer{env: e, state: &observedState{local: own}}
-			lost, deleted, err := r.saveTail(t.Context(), &failover.View{Group: "g"}, &failover.Hist{ReplID: own.ReplID, Offset: own.Offset})
+			r := rescuer{env: e, state: &observedState{local: rs}}
+			lost, deleted, err := r.saveTail(t.Context(), &failover.View{Group: "g"}, &failover.Hist{ReplID: rs.ReplID, Offset: rs.Offset})
 			if err != nil || lost.Commands != writes || deleted.Commands == 0 {
 				t.Fatalf("lost %+v, deleted %+v, %v", lost, deleted, err)
 			}

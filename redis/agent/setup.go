@@ -53,7 +53,7 @@ func (s *setup) run(ctx context.Context, v *failover.View, gated bool) {
 // prepare checks a process, and sets it up. It stores any problem in the state. It
 // sets prepared if it need not run again for this process.
 func (s *setup) prepare(ctx context.Context, v *failover.View, gated bool) {
-	before, own := s.state.problem, &s.state.local
+	before, local := s.state.problem, &s.state.local
 	s.state.problem = ""
 	if s.preparedRunID == "" {
 		// Check first, so that an unsuitable Redis is not changed.
@@ -70,11 +70,11 @@ func (s *setup) prepare(ctx context.Context, v *failover.View, gated bool) {
 	}
 	s.rights.check(ctx)
 	if s.rights.missing != "" && !s.joined(v) {
-		own.Problem = s.rights.missing
+		local.Problem = s.rights.missing
 		return
 	}
 	if err := s.configure(ctx, v, gated); err != nil {
-		own.Problem = "setting up Redis failed: " + rediserr.Reason(err)
+		local.Problem = "setting up Redis failed: " + rediserr.Reason(err)
 		s.state.readAt = s.state.readAt.Add(-checkEvery)
 		return
 	}
@@ -83,7 +83,7 @@ func (s *setup) prepare(ctx context.Context, v *failover.View, gated bool) {
 	if why != "" {
 		s.log.Error("this Redis can't take part", "why", why)
 		if s.preparedRunID != "" {
-			s.preparedRunID = own.RunID
+			s.preparedRunID = local.RunID
 		}
 		return
 	}
@@ -93,7 +93,7 @@ func (s *setup) prepare(ctx context.Context, v *failover.View, gated bool) {
 			s.state.setSynced(n.RunID)
 		}
 	}
-	s.preparedRunID = own.RunID
+	s.preparedRunID = local.RunID
 }
 
 // priority returns the node's priority. It is 0 if Redis has replica-priority 0.
@@ -281,15 +281,15 @@ func (e *env) mark() ownerMark {
 // returns "". If the store was lost, the group is in a new cluster, but its agents
 // keep their instances, or a backup has their nodes.
 func (e *env) otherGroup(v *failover.View, text string) string {
-	own := e.mark()
+	ours := e.mark()
 	old, ok := parseMark(text)
 	n, _ := v.Node(e.cfg.Name)
 	where := "group " + old.group
 	switch {
 	case !ok:
 		return ""
-	case old.group != own.group:
-	case old.cluster == own.cluster, old.instance == own.instance, n.Addr == e.cfg.Announce:
+	case old.group != ours.group:
+	case old.cluster == ours.cluster, old.instance == ours.instance, n.Addr == e.cfg.Announce:
 		return ""
 	default:
 		where += " of another doozer cluster"

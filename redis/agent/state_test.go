@@ -31,9 +31,9 @@ func TestBytesBeforeALinkFails(t *testing.T) {
 	}
 }
 
-// TestPartialCopy checks that Partial is false after a completed full copy, even if
+// TestPartialCopy checks that CopyIncomplete is false after a completed full copy, even if
 // the agent saw only its start, for example because the master exited right
-// afterwards. After an interrupted copy, Partial must be true.
+// afterwards. After an interrupted copy, CopyIncomplete must be true.
 func TestPartialCopy(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -214,8 +214,8 @@ func TestMemoryOfCopies(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := newRecorder(t)
 			for _, s := range steps {
-				own := policy.RedisState{RunID: s.run, ReplID: "r", AOFEnabled: s.what != "the file is off", Master: s.source == "", MasterAddr: s.source, Link: s.link}
-				if err := m.Update(ledBy("a"), &own, position.Info{Rewriting: s.writing, Received: s.received}); err != nil {
+				local := policy.RedisState{RunID: s.run, ReplID: "r", AOFEnabled: s.what != "the file is off", Master: s.source == "", MasterAddr: s.source, Link: s.link}
+				if err := m.Update(ledBy("a"), &local, position.Info{Rewriting: s.writing, Received: s.received}); err != nil {
 					t.Fatal(err)
 				}
 				if file := m.record(); file.FileIsOutdated != s.old || s.old && file.RunID != s.run && file != (position.Record{FileIsOutdated: true}) {

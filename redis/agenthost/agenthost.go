@@ -63,7 +63,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	var runners []*supervisor
+	var supervisors []*supervisor
 	for _, a := range cfg.Agents {
 		if a.Sentinel == "" {
 			a.Sentinel = announced(cfg.Sentinel, a.Announce)
@@ -72,9 +72,9 @@ func Run(ctx context.Context, cfg Config) error {
 			a.Web = announced(cfg.Web, a.Announce)
 		}
 		a.WaitForUsableRedis = a.WaitForUsableRedis || len(cfg.Agents) > 1
-		runners = append(runners, newSupervisor(a, cfg.Logger))
+		supervisors = append(supervisors, newSupervisor(a, cfg.Logger))
 	}
-	close, err := serve(&cfg, runners)
+	close, err := serve(&cfg, supervisors)
 	if err != nil {
 		return err
 	}
@@ -84,16 +84,16 @@ func Run(ctx context.Context, cfg Config) error {
 	if err != nil || ctx.Err() != nil {
 		return err
 	}
-	for _, s := range runners {
+	for _, s := range supervisors {
 		s.cfg.Store = store
 	}
-	if len(runners) == 1 {
-		return runners[0].run(ctx)
+	if len(supervisors) == 1 {
+		return supervisors[0].run(ctx)
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var wg sync.WaitGroup
-	for _, s := range runners {
+	for _, s := range supervisors {
 		wg.Go(func() { stop(s.keepRunning(ctx)) })
 	}
 	wg.Wait()
@@ -105,11 +105,11 @@ func Run(ctx context.Context, cfg Config) error {
 
 // serve serves the ports until close is called, which waits for the servers to
 // stop.
-func serve(cfg *Config, runners []*supervisor) (close func(), err error) {
+func serve(cfg *Config, supervisors []*supervisor) (close func(), err error) {
 	var wg sync.WaitGroup
 	var stops []func() error
 	agentOf := func(group string) *agent.Agent {
-		for _, s := range runners {
+		for _, s := range supervisors {
 			if s.cfg.Group == group {
 				return s.agent()
 			}
@@ -118,7 +118,7 @@ func serve(cfg *Config, runners []*supervisor) (close func(), err error) {
 	}
 	if cfg.Sentinel != nil {
 		var groups []sentinel.Group
-		for _, s := range runners {
+		for _, s := range supervisors {
 			g := sentinel.Group{Source: s, Self: s.cfg.Name}
 			// A client without a password must not control a Redis that has one.
 			if cfg.Credentials != nil || s.cfg.Credentials == nil {
@@ -144,7 +144,7 @@ func serve(cfg *Config, runners []*supervisor) (close func(), err error) {
 	}
 	if cfg.Web != nil {
 		var groups []healthport.Group
-		for _, s := range runners {
+		for _, s := range supervisors {
 			groups = append(groups, healthport.Group{Source: s, Self: s.cfg.Name, Lag: s.lag})
 		}
 		metrics := prometheus.NewRegistry()

@@ -1,7 +1,7 @@
 // Package agenthost (internal to doozer) runs the agents of one process: one for each group
 // that has a Redis on the host. They share one Sentinel port and one HTTP port.
 //
-//	err = agents.Run(ctx, agents.Config{Agents: []agent.Config{cache, shop}, Open: open, Sentinel: lis})
+//	err = agenthost.Run(ctx, agenthost.Config{Agents: []agent.Config{cache, shop}, Open: open, Sentinel: lis})
 //
 // With several agents, a failure of one does not affect the others. An agent whose
 // Redis is not fit to take part waits until it is, and an agent that stops with an

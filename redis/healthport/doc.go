@@ -1,11 +1,12 @@
 // Package healthport (internal to doozer) is the HTTP port of an agent, which reports the
 // state of its Redis to load balancers and Prometheus.
 //
-//	srv := web.NewServer(web.Config{Groups: []web.Group{{Source: agent, Self: "n1"}}})
+//	srv := healthport.NewServer(healthport.Config{Groups: []healthport.Group{{Source: agent, Self: "n1"}}})
 //	go srv.Serve(lis)
 //
 //	/primary            200: this Redis is the master and accepts writes
-//	/replica            200: this Redis is a sound replica whose link to its master is up
+//	/replica            200: this Redis is a replica whose link to its master is up, and it
+//	                    has dropped no writes
 //	/replica?lag=LIMIT  200: and it is no further behind than LIMIT, in bytes (1000,
 //	                    10kB, 5MB, 1GB) or as a time (500ms, 2s)
 //	/read?lag=LIMIT     200: this Redis is the master, or /replica?lag=LIMIT is 200
@@ -36,7 +37,7 @@
 // to that time. If the agent has measured that the replica has lacked data for
 // longer, that time counts.
 //
-// Config.Lag returns the current lag. Without it the files stat/N are used. While
+// Group.Lag returns the current lag. Without it the files stat/N are used. While
 // there are writes, agents update them every few seconds, so the lag is then
 // suitable for people, but not for load balancing.
 package healthport

@@ -29,8 +29,7 @@ const (
 	maxHeader = 16 << 10
 )
 
-// Config configures the server. The zero value of every field except Source and
-// Self means its default.
+// Config configures the server. The zero value of every field except Groups means its default.
 type Config struct {
 	// Groups are the groups that the port serves.
 	Groups []Group
@@ -174,12 +173,12 @@ func (cfg *Config) answer(w http.ResponseWriter, req *http.Request, test func(*c
 // checkState is the state at the time of a request.
 type checkState struct {
 	Answer
-	staleWhy     string // the reason if the view is not fresh
-	absentWhy    string // the reason if the node is not alive
-	alive        bool
-	loginRefused bool
-	stalled      bool
-	unsound      bool
+	staleWhy      string // the reason if the view is not fresh
+	absentWhy     string // the reason if the node is not alive
+	alive         bool
+	loginRefused  bool
+	stalled       bool
+	droppedWrites bool
 }
 
 func (g *Group) state() *checkState {
@@ -195,7 +194,7 @@ func (g *Group) state() *checkState {
 	s.Role = n.Stat.Role
 	s.Link = n.Stat.Link
 	s.alive = n.Alive
-	s.unsound = n.Stat.DroppedWrites != ""
+	s.droppedWrites = n.Stat.DroppedWrites != ""
 	s.loginRefused = n.Stat.LoginRefused
 	s.stalled = n.Stat.DiskStalled
 	s.Redis = n.Addr
@@ -263,7 +262,7 @@ func (s *checkState) replica(most lagLimit) string {
 		return "this Redis is not a replica: " + s.Role
 	case s.Link != "up":
 		return "the link to the master is " + s.Link
-	case s.unsound:
+	case s.droppedWrites:
 		return "this Redis has dropped writes of its master"
 	}
 	return most.exceeded(s)

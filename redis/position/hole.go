@@ -13,18 +13,18 @@ type Hole struct {
 	Rewrites int64 `json:"rewrites"`
 }
 
-// HasHole reports whether the file of the process o may have a hole.
-func (r *Recorder) HasHole(o *policy.RedisState) bool {
-	return r.hole != Hole{} && r.hole.RunID == o.RunID
+// HasHole reports whether the file of the process local may have a hole.
+func (r *Recorder) HasHole(local *policy.RedisState) bool {
+	return r.hole != Hole{} && r.hole.RunID == local.RunID
 }
 
 // observe is called with each Info.
-func (h *Hole) observe(o *policy.RedisState, in Info) {
+func (h *Hole) observe(local *policy.RedisState, in Info) {
 	rewritten := in.Rewrites > h.Rewrites && in.Rewritten && !in.Rewriting
 	switch {
-	case o.AOFEnabled && in.Failing:
-		*h = Hole{RunID: o.RunID, Rewrites: in.Rewrites}
-	case !o.AOFEnabled, h.RunID != o.RunID, rewritten:
+	case local.AOFEnabled && in.Failing:
+		*h = Hole{RunID: local.RunID, Rewrites: in.Rewrites}
+	case !local.AOFEnabled, h.RunID != local.RunID, rewritten:
 		*h = Hole{}
 	default:
 		h.Rewrites = min(h.Rewrites, in.Rewrites) // CONFIG RESETSTAT resets the counter

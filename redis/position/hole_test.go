@@ -17,11 +17,11 @@ func TestHole(t *testing.T) {
 		{"it fails", func() { m.in.Rewriting, m.in.Rewritten = false, false }, true},
 		{"the next one succeeds", func() { m.in.Rewrites, m.in.Rewritten = 2, true }, false},
 		{"a write fails again", func() { m.in.Failing = true }, true},
-		{"another process has loaded the file", func() { m.in.Failing, m.own.RunID = false, "2" }, false},
+		{"another process has loaded the file", func() { m.in.Failing, m.local.RunID = false, "2" }, false},
 	} {
 		step.change()
 		m.look(syncTime)
-		if got := m.HasHole(&m.own); got != step.want {
+		if got := m.HasHole(&m.local); got != step.want {
 			t.Errorf("%s: a hole is %t, want %t", step.name, got, step.want)
 		}
 	}

@@ -33,18 +33,18 @@ func (d *memDir) Pending(string) bool { return d.late }
 // master is a Redis with an append-only file, and its Recorder.
 type master struct {
 	*Recorder
-	dir  memDir
-	view failover.View
-	own  policy.RedisState
-	in   Info
+	dir   memDir
+	view  failover.View
+	local policy.RedisState
+	in    Info
 }
 
 // newMaster returns a master whose record has the offset 100 and the size 500.
 func newMaster() *master {
 	m := &master{
-		view: failover.View{Register: failover.Register{State: failover.Running, Node: "a"}},
-		own:  policy.RedisState{RunID: "1", Master: true, GateOpen: true, AOFEnabled: true, ReplID: "x", Offset: 100, Keys: 1},
-		in:   Info{At: time.Unix(0, 0), Size: 500, BaseSize: 88},
+		view:  failover.View{Register: failover.Register{State: failover.Running, Node: "a"}},
+		local: policy.RedisState{RunID: "1", Master: true, GateOpen: true, AOFEnabled: true, ReplID: "x", Offset: 100, Keys: 1},
+		in:    Info{At: time.Unix(0, 0), Size: 500, BaseSize: 88},
 	}
 	m.Recorder = Open("a", &m.dir)
 	m.look(syncTime)
@@ -55,16 +55,16 @@ func newMaster() *master {
 // look lets the agent check Redis after d, and returns the record on disk.
 func (m *master) look(d time.Duration) Record {
 	m.in.At = m.in.At.Add(d)
-	m.Update(&m.view, &m.own, m.in)
+	m.Update(&m.view, &m.local, m.in)
 	return Load[Record](&m.dir, RecordFile)
 }
 
 // restart returns the bid of the next process, whose file has the given size.
 func (m *master) restart(size int64) failover.Bid {
 	r := Open("a", &m.dir)
-	own := policy.RedisState{RunID: "2", Source: failover.SourceUncheckedFile, AOFEnabled: true, Keys: 1}
-	r.Recall(&own, Info{Size: size}, nil)
-	return r.Bid(&m.view, &own)
+	local := policy.RedisState{RunID: "2", Source: failover.SourceUncheckedFile, AOFEnabled: true, Keys: 1}
+	r.Recall(&local, Info{Size: size}, nil)
+	return r.Bid(&m.view, &local)
 }
 
 func TestSmallerFileIsRecordedAtOnce(t *testing.T) {
@@ -84,11 +84,11 @@ func TestShortFile(t *testing.T) {
 func TestFailingFile(t *testing.T) {
 	m := newMaster()
 	m.in.Failing = true
-	m.own.Offset = 200
+	m.local.Offset = 200
 	m.look(syncTime)
 	next := policy.RedisState{ReplID: "y", SecondReplOffset: 201}
-	m.HandedOver(&m.own, &next, m.in.At)
-	m.Demoted(&m.own, m.in)
+	m.HandedOver(&m.local, &next, m.in.At)
+	m.Demoted(&m.local, m.in)
 	if b := m.restart(500); b.Source != failover.SourceFailedFile || b.RecordedReplID != "x" || b.RecordedOffset != 100 {
 		t.Errorf("while Redis can't write its file, the bid is %+v", b)
 	}
@@ -111,9 +111,9 @@ func TestAdvance(t *testing.T) {
 		m := newMaster()
 		m.in.Failing = tt.failing
 		m.look(time.Second)
-		m.own.ReplID = tt.history
-		m.own.Offset = 200
-		m.Advance(&m.own, m.in.At)
+		m.local.ReplID = tt.history
+		m.local.Offset = 200
+		m.Advance(&m.local, m.in.At)
 		if p := Load[Record](&m.dir, RecordFile); p.Offset != tt.want || p.Size != 500 {
 			t.Errorf("%+v: the record is %+v", tt, p)
 		}
@@ -124,7 +124,7 @@ func TestAdvance(t *testing.T) {
 func TestFailureAtDemotion(t *testing.T) {
 	m := newMaster()
 	m.in.Failing = true
-	m.Demoted(&m.own, m.in)
+	m.Demoted(&m.local, m.in)
 	if p := Load[Record](&m.dir, RecordFile); p.OrderlyStop {
 		t.Errorf("the record is %+v", p)
 	}
@@ -134,20 +134,20 @@ func TestFailureAtDemotion(t *testing.T) {
 func TestLateFinalRecord(t *testing.T) {
 	m := newMaster()
 	m.dir.late = true
-	m.own.ShuttingDown = true
+	m.local.ShuttingDown = true
 	m.look(time.Second)
-	m.own.ShuttingDown = false
-	m.own.GateOpen = false
+	m.local.ShuttingDown = false
+	m.local.GateOpen = false
 	m.look(time.Second)
 	withdrawal := string(m.dir.wanted)
-	m.own.Offset++
+	m.local.Offset++
 	m.look(time.Second)
-	if !m.CorrectionPending() || m.DiskError(&m.own) != "" || string(m.dir.wanted) != withdrawal {
-		t.Errorf("Correcting is %t, Denied %q, and the next record %s", m.CorrectionPending(), m.DiskError(&m.own), m.dir.wanted)
+	if !m.CorrectionPending() || m.DiskError(&m.local) != "" || string(m.dir.wanted) != withdrawal {
+		t.Errorf("Correcting is %t, Denied %q, and the next record %s", m.CorrectionPending(), m.DiskError(&m.local), m.dir.wanted)
 	}
 	m.dir.err = stall.ErrStalled
 	m.look(time.Second)
-	if m.DiskError(&m.own) == "" || m.DiskError(&policy.RedisState{Hung: true}) != "" {
+	if m.DiskError(&m.local) == "" || m.DiskError(&policy.RedisState{Hung: true}) != "" {
 		t.Error("a stall must deny writes, but is no reason for a Redis that hangs")
 	}
 	m.dir = memDir{stored: m.dir.wanted}
@@ -165,9 +165,9 @@ func TestNewMasterOnBadDisk(t *testing.T) {
 		m := newMaster()
 		m.dir.late = true
 		m.dir.err = tt.err
-		m.own.ReplID = tt.history
+		m.local.ReplID = tt.history
 		m.look(syncTime)
-		if why := m.DiskError(&m.own); (why != "") != tt.denied {
+		if why := m.DiskError(&m.local); (why != "") != tt.denied {
 			t.Errorf("%+v: Denied = %q", tt, why)
 		}
 	}
@@ -177,7 +177,7 @@ func TestExcess(t *testing.T) {
 	loaded := policy.RedisState{RunID: "2", AOFEnabled: true, Fenced: true}
 	for _, tt := range []struct {
 		name  string
-		own   policy.RedisState
+		local policy.RedisState
 		later Info
 		want  int64
 	}{
@@ -188,8 +188,8 @@ func TestExcess(t *testing.T) {
 		{"a file that has shrunk since its record", policy.RedisState{RunID: "1", AOFEnabled: true, Fenced: true}, Info{Size: 700, BaseSize: 88}, 700},
 	} {
 		r := Open("a", &newMaster().dir)
-		r.MeasureExcess(&tt.own, Info{Size: 600, BaseSize: 88}, func() (int64, bool) { return 500, true })
-		if got := r.withoutExcess(&tt.own, tt.later).Size; got != tt.want {
+		r.MeasureExcess(&tt.local, Info{Size: 600, BaseSize: 88}, func() (int64, bool) { return 500, true })
+		if got := r.withoutExcess(&tt.local, tt.later).Size; got != tt.want {
 			t.Errorf("%s: the size is %d, want %d", tt.name, got, tt.want)
 		}
 	}
@@ -200,9 +200,9 @@ func TestNothingToRecord(t *testing.T) {
 	var dir memDir
 	r := Open("a", &dir)
 	v := failover.View{Register: failover.Register{ReplID: "y"}}
-	own := policy.RedisState{Master: true, ReplID: "y", ReplID2: "x"}
-	r.Update(&v, &own, Info{})
-	r.UpdateOrigin(&v, &own)
+	local := policy.RedisState{Master: true, ReplID: "y", ReplID2: "x"}
+	r.Update(&v, &local, Info{})
+	r.UpdateOrigin(&v, &local)
 	if dir.wanted != nil {
 		t.Errorf("the agent has written %s", dir.wanted)
 	}

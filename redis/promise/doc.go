@@ -26,7 +26,7 @@
 //
 // # Parts
 //
-// Each agent has a [Peer]. Its part given is the promise that it gave, and its part
-// received are the promises that it has from the others. Both use the part secret.
+// Each agent has a [Peer]. It consists of a givenPromise, which binds this agent, and
+// receivedPromises, which it has from the others. Both sign their messages with the group's secret.
 // Peer.Run has two goroutines: one requests promises, and one reads the secret.
 package promise

@@ -17,7 +17,7 @@ const defaultUser = "default"
 // command is a command of a client.
 type command struct {
 	min, max int // number of arguments; a negative max means no limit
-	// beforeAuth permits the command before authentication. subscribed permits it in
+	// beforeAuth permits the command before authentication. whileSubscribed permits it in
 	// RESP2 while the connection has subscriptions.
 	beforeAuth, whileSubscribed bool
 	run                         func(c *conn, args []string) // called with mu held; args excludes the name

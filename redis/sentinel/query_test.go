@@ -310,7 +310,7 @@ func TestFailover(t *testing.T) {
 }
 
 // Clients that read from replicas avoid those with s_down.
-func TestUnsoundReplicaIsDown(t *testing.T) {
+func TestReplicaWithDroppedWritesIsDown(t *testing.T) {
 	n := failover.NodeView{Alive: true, Stat: failover.Stat{Role: failover.RoleReplica, Link: "up", DroppedWrites: "dropped"}}
 	if fields := replicaFields(failover.View{}, n); !slices.Contains(fields, field{"flags", "s_down,slave"}) {
 		t.Errorf("the fields are %v", fields)

@@ -14,7 +14,7 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
-// Config configures a Server. The zero value of every field except Source means its
+// Config configures a Server. The zero value of every field except Groups means its
 // default.
 type Config struct {
 	// Groups are the groups for which the server answers.

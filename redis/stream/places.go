@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// lastTouches has the number of the last command that touches each database, key or field. It holds
-// only their hashes, to save memory.
+// lastTouches has the number of the last command that touches each place: a database, a key or a
+// field. It holds only the hashes of the places, to save memory.
 type lastTouches map[uint64]int
 
 // forever replaces the number of a command that overwrites a place.

@@ -15,7 +15,7 @@ type writeResult struct {
 
 // acceptanceLog records when each server accepted writes, based on probes every few
 // milliseconds. A probe is a DEL of a missing key. Redis treats it like any write,
-// but it changes nothing, not even an offset. An acceptance is safe for concurrent
+// but it changes nothing, not even an offset. An acceptanceLog is safe for concurrent
 // use.
 type acceptanceLog struct {
 	mu  sync.Mutex

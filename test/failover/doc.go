@@ -27,7 +27,7 @@
 //
 // # Harness
 //
-// A group is three hosts, or five. Each has a Redis server and its guard, which is an agent of
+// A group is three hosts, or five. Each has a Redis server and its sidecar, which is an agent of
 // doozer (startDoozer) or a Redis Sentinel (startSentinel). A network has links to the
 // servers, which identify the host of each client, so a host can be disconnected from
 // some hosts but not from others. group.run runs one trial of a fault: it writes data,
@@ -36,7 +36,7 @@
 //
 // The verdict does not rely on the system under test. A journal records every write
 // with a unique id, the server that acknowledged it, and the time. Acknowledged writes
-// that the last master does not have are lost. An acceptance records how every server
+// that the last master does not have are lost. An acceptanceLog records how every server
 // responds to probes every few milliseconds. Probes are accepted or rejected like
 // writes but change nothing. They show when two servers accepted writes at the same
 // time. In the long tier, clients also write floats, streams and fields that expire, and

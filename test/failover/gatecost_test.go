@@ -30,8 +30,8 @@ func TestGateCost(t *testing.T) {
 	need.Program(t, "redis-benchmark")
 	n := newNetwork(t)
 	n.direct = true
-	guarded := startDoozer(t, n, fault{}, false)
-	master := guarded.host(guarded.master()).redis
+	gated := startDoozer(t, n, fault{}, false)
+	master := gated.host(gated.master()).redis
 	both := []*server{master, replicated(t, n)[0].redis}
 	rate := 0.0
 	for _, s := range both {
@@ -47,7 +47,7 @@ func TestGateCost(t *testing.T) {
 			costs[k] = append(costs[k], (processorTime(s)-before)/time.Duration(sets))
 			all[k] = append(all[k], rate)
 		}
-		if now := guarded.master(); now == "" || guarded.host(now).redis != master {
+		if now := gated.master(); now == "" || gated.host(now).redis != master {
 			t.Fatalf("round %d: the master was lost, to %q", i+1, now)
 		}
 		fmt.Printf("round %d: %.0f SETs/s with the gate, %.0f without\n", i+1, all[0][i], all[1][i])

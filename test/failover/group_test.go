@@ -22,7 +22,7 @@ import (
 // hosts is the usual number of hosts in a group.
 const hosts = 3
 
-// host is a simulated machine, with a Redis server and its guard.
+// host is a simulated machine, with a Redis server and its sidecar.
 type host struct {
 	name  string
 	redis *server
@@ -50,7 +50,7 @@ func (h *host) signalSidecar(s syscall.Signal) {
 	}
 }
 
-// startSidecar starts the guard if it is not running.
+// startSidecar starts the sidecar if it is not running.
 func (h *host) startSidecar() {
 	h.t.Helper()
 	if h.sidecar.Load().Pid() > 0 {
@@ -100,7 +100,7 @@ func newHosts(t *testing.T, n *network, count int, cert *redistest.Certificate, 
 	conf = append([]string{"enable-debug-command yes"}, conf...)
 	var all []*host
 	for _, name := range []string{"a", "b", "c", "d", "e"}[:count] {
-		h := &host{name: name, redis: startServer(t, name, conf...), t: t, log: filepath.Join(t.TempDir(), "guard.log")}
+		h := &host{name: name, redis: startServer(t, name, conf...), t: t, log: filepath.Join(t.TempDir(), "sidecar.log")}
 		h.addr = h.redis.Addr
 		if cert != nil {
 			h.addr = h.redis.ListenTLS(cert)
@@ -116,7 +116,7 @@ func newHosts(t *testing.T, n *network, count int, cert *redistest.Certificate, 
 				p.Kill()
 			}
 			if t.Failed() {
-				t.Logf("the guard of %s, end of its log:\n%s", name, testbed.Tail(h.log, 40))
+				t.Logf("the sidecar of %s, end of its log:\n%s", name, testbed.Tail(h.log, 40))
 			}
 		})
 		all = append(all, h)

@@ -18,7 +18,7 @@ import (
 
 // masterProbe checks who answers at the address of the master on another host. The link of a
 // replica is no measure of that: if packets are dropped, it stays up for a minute. Only the
-// goroutine of run uses witness, except for saw.
+// goroutine of run uses a masterProbe, except for result.
 type masterProbe struct {
 	*env
 	lookUp func(ctx context.Context, host string) ([]string, error)
@@ -29,7 +29,7 @@ type masterProbe struct {
 	last     atomic.Pointer[masterProbeResult]
 }
 
-// masterProbeResult describes the master of an epoch, as a witness sees it.
+// masterProbeResult describes the master of an epoch, as a masterProbe sees it.
 type masterProbeResult struct {
 	epoch    int64
 	occupant policy.Occupant
@@ -39,7 +39,7 @@ type masterProbeResult struct {
 	silentFor time.Duration
 }
 
-// result returns the last sighting of an epoch's master.
+// result returns the last result for an epoch's master.
 func (mp *masterProbe) result(epoch int64) masterProbeResult {
 	if s := mp.last.Load(); s != nil && s.epoch == epoch {
 		return *s
@@ -72,7 +72,7 @@ func (mp *masterProbe) run(ctx context.Context) {
 	}
 }
 
-// check asks the master of v, and returns the sighting without silentFor.
+// check asks the master of v, and returns the result without silentFor.
 func (mp *masterProbe) check(ctx context.Context, v *failover.View) masterProbeResult {
 	r := &v.Register
 	runID, err := mp.ask(ctx, r.Addr, r.Addr)
@@ -89,9 +89,12 @@ func (mp *masterProbe) check(ctx context.Context, v *failover.View) masterProbeR
 	return s
 }
 
-// onlyNamesFail reports whether err comes from a resolver that finds no other server either, while
-// the master still answers where it last did. Clients could not find a successor then. A group
-// of two has no other name to compare with, and its one report can't depose the master.
+// onlyNamesFail reports whether err shows a failure of the name servers rather than of the master.
+// That is so if the master still answers at its last IP address, and no other server's name
+// resolves either. A failover would not help, since clients could not find the successor.
+//
+// It returns false in a group of two, which has no other name to try. There, a single report can't
+// replace the master anyway.
 func (mp *masterProbe) onlyNamesFail(ctx context.Context, v *failover.View, err error) bool {
 	r := &v.Register
 	if _, ok := errors.AsType[*net.DNSError](err); !ok || mp.resolved[r.Addr] == "" || len(v.Nodes) < 3 {

@@ -21,7 +21,7 @@ type aofReader struct {
 	seqOf [4]string
 }
 
-// aofPart is a part of an append-only file.
+// aofPart is the base file or an incremental file of an append-only file.
 type aofPart struct {
 	path string
 	size int64
@@ -29,17 +29,17 @@ type aofPart struct {
 }
 
 // withParts calls fn with the parts of the file. After an error, fn may still be running.
-func (a *aofReader) withParts(ctx context.Context, fn func([]aofPart) error) error {
-	dir, err := a.redis.get(ctx, "dir")
+func (r *aofReader) withParts(ctx context.Context, fn func([]aofPart) error) error {
+	dir, err := r.redis.get(ctx, "dir")
 	if err != nil {
 		return err
 	}
-	settings, err := a.redis.cl.Load().ConfigGet(ctx, "append*").Result()
+	settings, err := r.redis.cl.Load().ConfigGet(ctx, "append*").Result()
 	if err != nil {
 		return err
 	}
 	manifest := filepath.Join(dir, settings["appenddirname"], settings["appendfilename"]+".manifest")
-	return a.disk.Do(func() error {
+	return r.disk.Do(func() error {
 		parts, err := listParts(manifest)
 		if err != nil {
 			return err
@@ -49,9 +49,9 @@ func (a *aofReader) withParts(ctx context.Context, fn func([]aofPart) error) err
 }
 
 // size returns the size of the file, or false if that is unknown. base is the size of its first part.
-func (a *aofReader) size(ctx context.Context, base int64) (int64, bool) {
+func (r *aofReader) size(ctx context.Context, base int64) (int64, bool) {
 	var size int64
-	err := a.withParts(ctx, func(parts []aofPart) error {
+	err := r.withParts(ctx, func(parts []aofPart) error {
 		if parts[0].size != base {
 			return os.ErrNotExist // in a container, that path may belong to another Redis
 		}
@@ -68,31 +68,31 @@ func (a *aofReader) size(ctx context.Context, base int64) (int64, bool) {
 
 // baseSeq returns the number of the base file, or zero if that is unknown. It reads the manifest
 // only for a new process, and around a rewrite.
-func (a *aofReader) baseSeq(ctx context.Context, in info) int64 {
+func (r *aofReader) baseSeq(ctx context.Context, in info) int64 {
 	of := [...]string{in["run_id"], in["loading"], in["aof_rewrites"], in["aof_rewrite_in_progress"]}
-	if in["aof_enabled"] != "1" || of == a.seqOf {
-		return a.seq
+	if in["aof_enabled"] != "1" || of == r.seqOf {
+		return r.seq
 	}
-	a.seqOf = of
-	a.seq = 0
+	r.seqOf = of
+	r.seq = 0
 	var base aofPart
-	if a.withParts(ctx, func(parts []aofPart) error { base = parts[0]; return nil }) == nil {
-		a.seq = base.seq
+	if r.withParts(ctx, func(parts []aofPart) error { base = parts[0]; return nil }) == nil {
+		r.seq = base.seq
 	}
-	return a.seq
+	return r.seq
 }
 
 // lacksRoom reports whether the disk of the file is known to have fewer than size bytes free.
-func (a *aofReader) lacksRoom(ctx context.Context, size int64) bool {
+func (r *aofReader) lacksRoom(ctx context.Context, size int64) bool {
 	var st syscall.Statfs_t
-	err := a.withParts(ctx, func(parts []aofPart) error { return syscall.Statfs(parts[0].path, &st) })
+	err := r.withParts(ctx, func(parts []aofPart) error { return syscall.Statfs(parts[0].path, &st) })
 	return err == nil && st.Bavail*uint64(st.Bsize) < uint64(size)
 }
 
 // read returns the bytes of the file between two of its sizes.
-func (a *aofReader) read(ctx context.Context, from, to int64) ([]byte, error) {
+func (r *aofReader) read(ctx context.Context, from, to int64) ([]byte, error) {
 	var data []byte
-	err := a.withParts(ctx, func(parts []aofPart) (err error) {
+	err := r.withParts(ctx, func(parts []aofPart) (err error) {
 		data, err = readParts(parts, from, to)
 		return err
 	})

@@ -13,27 +13,28 @@ const droppedWritesNote = "it has dropped writes of its master, and its log has 
 const earlyErrorsWarning = "it may have dropped writes before its agent began to check; " +
 	"start it without its files, or run CONFIG RESETSTAT if it has had a full copy since"
 
-// droppedWriteDetector finds out whether Redis has dropped writes of a master. A replica skips a command
-// that it can't execute, but advances its offset. Only a full copy repairs that: after a restart
-// with an RDB file, it continues with the same data. Only the loop uses it.
+// droppedWriteDetector finds out whether Redis has dropped writes of a master. A replica skips a
+// command that it can't execute, but advances its offset. Only a full copy repairs that: after a
+// restart with an RDB file, it continues with the same data. Only the loop uses it.
 type droppedWriteDetector struct {
 	records recordFiles
 	record  droppedWriteRecord
-	// unrecorded is the error that keeps now out of the file.
+	// unrecorded is the error that keeps record out of the file.
 	unrecorded error
 }
 
+// droppedWriteRecord is the contents of droppedWritesFile.
 type droppedWriteRecord struct {
 	// Errors is the number of commands that the process RunID has failed to execute.
 	RunID  string `json:"run_id,omitempty"`
 	Errors int64  `json:"errors,omitempty"`
-	// ErrorsPredateAgent reports that the errors are older than the first record. They prove nothing,
-	// because the counter survives a full copy.
+	// ErrorsPredateAgent reports that the errors are older than the first record. They prove
+	// nothing, because the counter survives a full copy.
 	ErrorsPredateAgent bool `json:"inherited,omitempty"`
 	// DroppedWrites reports that the data lacks writes. Only then are the other fields set.
 	DroppedWrites bool `json:"unsound,omitempty"`
 	// Start is the first offset in the backlog, and Size the limit of its length, when the
-	// process was found to be unsound.
+	// process was found to have dropped writes.
 	Start int64 `json:"start,omitempty"`
 	Size  int64 `json:"size,omitempty"`
 	// Copying reports that the process has begun a full copy, or has no history to continue.
@@ -53,29 +54,29 @@ func (d *droppedWriteDetector) update(in info, leads bool) {
 
 // next returns the record that follows r.
 func (r droppedWriteRecord) next(in info, leads bool) droppedWriteRecord {
-	o := in.redisState()
-	if o.Loading && o.Link != "sync" {
+	rs := in.redisState()
+	if rs.Loading && rs.Link != "sync" {
 		return r // its position is not known yet
 	}
-	sound := droppedWriteRecord{RunID: o.RunID, Errors: in.replicationErrors()}
-	restarted := o.RunID != r.RunID
+	clean := droppedWriteRecord{RunID: rs.RunID, Errors: in.replicationErrors()}
+	restarted := rs.RunID != r.RunID
 	// On a master, the counter also includes its error replies to replicas.
-	failed := !o.Master && sound.Errors > 0
-	dropped := failed && (restarted || sound.Errors != r.Errors)
+	failed := !rs.Master && clean.Errors > 0
+	dropped := failed && (restarted || clean.Errors != r.Errors)
 	switch {
 	case leads:
-		return sound
+		return clean
 	case r.RunID == "", r.ErrorsPredateAgent && !dropped:
-		sound.ErrorsPredateAgent = failed
-		return sound
+		clean.ErrorsPredateAgent = failed
+		return clean
 	case dropped, r.DroppedWrites && restarted:
-		r = droppedWriteRecord{RunID: o.RunID, DroppedWrites: true, Start: in.backlogStart(), Size: in.int("repl_backlog_size")}
+		r = droppedWriteRecord{RunID: rs.RunID, DroppedWrites: true, Start: in.backlogStart(), Size: in.int("repl_backlog_size")}
 	case !r.DroppedWrites, r.copied(in):
-		return sound
+		return clean
 	}
-	r.Errors = sound.Errors
-	blank := !o.HasBacklog && o.Offset <= 1
-	r.Copying = o.Link == "sync" || blank || r.Copying && o.Link == "down"
+	r.Errors = clean.Errors
+	blank := !rs.HasBacklog && rs.Offset <= 1
+	r.Copying = rs.Link == "sync" || blank || r.Copying && rs.Link == "down"
 	return r
 }
 

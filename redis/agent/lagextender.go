@@ -12,7 +12,8 @@ import (
 	"github.com/doozer-store/doozer/redis/replica"
 )
 
-// lagExtender keeps Redis from blaming the gate for its own stall.
+// lagExtender raises min-replicas-max-lag while the agent works, so that Redis rejects no writes
+// after it has stalled itself. The extra time is called the grace.
 //
 // After a slow command, Redis may count its replicas before it reads the acknowledgements
 // that have arrived meanwhile. They all seem late, and it rejects writes until the next

@@ -130,7 +130,7 @@ func (rc *redisClient) replicaOf(ctx context.Context, addr string) error {
 func (rc *redisClient) fence(ctx context.Context) error { return rc.replicaOf(ctx, fenceAddr) }
 
 // demote makes Redis a replica of addr and disconnects its clients, in one step. It
-// returns the same INFO as then does. REPLICAOF alone sends blocked clients the
+// returns the same INFO as doThenInfo does. REPLICAOF alone sends blocked clients the
 // error UNBLOCKED, at which Celery's workers exit. Redis executes the commands of one
 // packet without a pause, so the agent needs no right to MULTI.
 func (rc *redisClient) demote(ctx context.Context, addr string) (info, error) {
@@ -209,31 +209,31 @@ const noReplID = "0000000000000000000000000000000000000000"
 
 // redisState converts INFO to a policy.RedisState.
 func (in info) redisState() policy.RedisState {
-	o := policy.RedisState{
+	rs := policy.RedisState{
 		Up: true, RunID: in["run_id"], Loading: in["loading"] == "1" || in["async_loading"] == "1",
 		Master: in["role"] == "master", HasBacklog: in["repl_backlog_active"] == "1",
 		ReplID: in["master_replid"], ReplID2: in["master_replid2"],
 		Offset: in.int("master_repl_offset"), SecondReplOffset: in.int("second_repl_offset"),
 		Keys: in.keys(), AOFEnabled: in["aof_enabled"] == "1", ShuttingDown: in.shuttingDown(),
 	}
-	if o.ReplID2 == noReplID {
-		o.ReplID2 = ""
+	if rs.ReplID2 == noReplID {
+		rs.ReplID2 = ""
 	}
-	if o.ReplID2 == "" {
-		o.SecondReplOffset = -1
+	if rs.ReplID2 == "" {
+		rs.SecondReplOffset = -1
 	}
-	if !o.Master {
-		o.MasterAddr = net.JoinHostPort(in["master_host"], in["master_port"])
-		o.Fenced = in["master_port"] == fencePort
-		o.Link = in["master_link_status"]
+	if !rs.Master {
+		rs.MasterAddr = net.JoinHostPort(in["master_host"], in["master_port"])
+		rs.Fenced = in["master_port"] == fencePort
+		rs.Link = in["master_link_status"]
 		if in["master_sync_in_progress"] == "1" {
-			o.Link = "sync"
+			rs.Link = "sync"
 		}
 	}
-	return o
+	return rs
 }
 
-// replicaList are the replicas that a master may count for min-replicas-to-write.
+// replicaList has the replicas that a master may count for min-replicas-to-write.
 type replicaList struct {
 	addrs  []string
 	recent []string // those that have acknowledged lately
@@ -282,7 +282,7 @@ func (in info) keys() (n int64) {
 }
 
 // hasExecuted reports whether a command was ever executed successfully. It ignores
-// attempts that failed, like those of checkRights.
+// attempts that failed, like those of missingRights.
 func (in info) hasExecuted(command string) bool {
 	var calls, failed int
 	for stat := range strings.SplitSeq(in["cmdstat_"+command], ",") {

@@ -69,9 +69,9 @@ func TestUnreachableMaster(t *testing.T) {
 	g.awaitReplicas(next)
 }
 
-// TestStranger checks that a replica leaves the master's address when another process answers there,
-// even without an election.
-func TestStranger(t *testing.T) {
+// TestOtherServerAtMasterAddr checks that a replica leaves the master's address when another
+// process answers there, even without an election.
+func TestOtherServerAtMasterAddr(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 2, nil)
 	m, v := g.awaitMaster(0)
@@ -110,7 +110,7 @@ func TestReplicaSaysWhyItCannotJoin(t *testing.T) {
 	})
 }
 
-// TestFailingLookups checks when a witness excuses a master whose name it can't look up.
+// TestFailingLookups checks when a masterProbe excuses a master whose name it can't look up.
 func TestFailingLookups(t *testing.T) {
 	t.Parallel()
 	master := redistest.Start(t)
@@ -144,11 +144,11 @@ func TestFailingLookups(t *testing.T) {
 			v.Nodes = append(v.Nodes, failover.NodeView{Name: n, Addr: n + ":6379"})
 		}
 		if s := w.check(t.Context(), &v); s.missed != tt.wantMissing {
-			t.Errorf("%s: the witness saw %+v", tt.name, s)
+			t.Errorf("%s: the probe saw %+v", tt.name, s)
 		}
 		v.Nodes = v.Nodes[:2]
 		if s := w.check(t.Context(), &v); !s.missed {
-			t.Errorf("%s, in a group of two: the witness saw %+v", tt.name, s)
+			t.Errorf("%s, in a group of two: the probe saw %+v", tt.name, s)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-// Package rediserr explains why a wait for a Redis has failed.
+// Package rediserr explains why a request to a Redis has failed.
 package rediserr
 
 import (

@@ -12,7 +12,7 @@ import (
 )
 
 // Each step changes fields of INFO. The agent is restarted before each.
-func TestSoundness(t *testing.T) {
+func TestDroppedWriteDetector(t *testing.T) {
 	const (
 		drop    = "errors:1"
 		restart = "run_id:next errors:0 link:down repl_backlog_active:0"
@@ -23,7 +23,7 @@ func TestSoundness(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		steps   []string
-		unsound bool
+		dropped bool
 	}{
 		{"no errors", []string{""}, false},
 		{"an error", []string{drop}, true},
@@ -45,19 +45,19 @@ func TestSoundness(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		in := parseInfo(names.Replace("run_id:first role:slave offset:50 start:1 length:50 repl_backlog_size:1000 " + link))
-		updateSoundness(dir, in)
+		updateDetector(dir, in)
 		for _, step := range tt.steps {
 			maps.Copy(in, parseInfo(names.Replace(step)))
-			updateSoundness(dir, in)
+			updateDetector(dir, in)
 		}
-		if got := openDroppedWriteDetector(openRecords(dir)).record; got.DroppedWrites != tt.unsound {
+		if got := openDroppedWriteDetector(openRecords(dir)).record; got.DroppedWrites != tt.dropped {
 			t.Errorf("%s: %+v", tt.name, got)
 		}
 	}
 }
 
-// updateSoundness passes an INFO to a new agent.
-func updateSoundness(dir string, in info) {
+// updateDetector passes an INFO to a new agent.
+func updateDetector(dir string, in info) {
 	r := openRecords(dir)
 	openDroppedWriteDetector(r).update(in, false)
 	r.wait()
@@ -67,7 +67,7 @@ func updateSoundness(dir string, in info) {
 func TestInheritedErrors(t *testing.T) {
 	for _, tt := range []struct {
 		errors           string // the counter in each INFO
-		warning, unsound bool
+		warning, dropped bool
 	}{
 		{"3", true, false},
 		{"3 3", true, false},
@@ -77,20 +77,20 @@ func TestInheritedErrors(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		for n := range strings.FieldsSeq(tt.errors) {
-			updateSoundness(dir, parseInfo("run_id:first\nrole:slave\nunexpected_error_replies:"+n))
+			updateDetector(dir, parseInfo("run_id:first\nrole:slave\nunexpected_error_replies:"+n))
 		}
 		s := openDroppedWriteDetector(openRecords(dir))
 		var stat failover.Stat
 		s.publish(&stat)
-		if (s.warning() != "") != tt.warning || (stat.DroppedWrites != "") != tt.unsound || !stat.CountsErrors {
+		if (s.warning() != "") != tt.warning || (stat.DroppedWrites != "") != tt.dropped || !stat.CountsErrors {
 			t.Errorf("%s: the record is %+v, and the state %+v", tt.errors, s.record, stat)
 		}
 	}
 }
 
-// groupWithUnsound returns a group whose second server has too few databases, and has dropped
+// groupWithDroppedWrites returns a group whose second server has too few databases, and has dropped
 // a write. Otherwise it would be the next master.
-func groupWithUnsound(t *testing.T, size int) (g *group, master, unsound *node) {
+func groupWithDroppedWrites(t *testing.T, size int) (g *group, master, dropper *node) {
 	t.Helper()
 	g = newGroupWith(t, size, nil, func(n *node) {
 		switch n.name {
@@ -105,18 +105,18 @@ func groupWithUnsound(t *testing.T, size int) (g *group, master, unsound *node) 
 	master, _ = g.awaitMaster(0)
 	g.awaitReady(master)
 	master.redis.Do("EVAL", "redis.call('SELECT', 1) return redis.call('SET', 'far', 1)", 0)
-	unsound = g.node("n2")
-	g.awaitUnsound(unsound, true)
-	return g, master, unsound
+	dropper = g.node("n2")
+	g.awaitDroppedWrites(dropper, true)
+	return g, master, dropper
 }
 
-// awaitUnsound waits until all agents see that the current process of n is a linked replica,
+// awaitDroppedWrites waits until all agents see that the current process of n is a linked replica,
 // with or without the note.
-func (g *group) awaitUnsound(n *node, want bool) {
+func (g *group) awaitDroppedWrites(n *node, want bool) {
 	g.t.Helper()
 	runID := n.redis.Info("run_id")
 	for _, o := range g.nodes {
-		o.until("it knows whether "+n.name+" is sound", func() bool {
+		o.until("it knows whether "+n.name+" has dropped writes", func() bool {
 			v := o.agent.f.View()
 			s, _ := v.Node(n.name)
 			return s.Stat.RunID == runID && s.Stat.Link == "up" && (s.Stat.Note == droppedWritesNote) == want
@@ -131,21 +131,21 @@ func (g *group) switchTo(name string) error {
 
 func TestOnlyAFullCopyHeals(t *testing.T) {
 	t.Parallel()
-	g, master, unsound := groupWithUnsound(t, 2)
-	unsound.redis.Save()
-	unsound.redis.Kill()
-	unsound.redis.Run() // with enough databases
-	g.awaitUnsound(unsound, true)
-	if err := g.switchTo(unsound.name); !errors.Is(err, failover.ErrRefused) || !strings.Contains(err.Error(), "dropped writes") {
+	g, master, dropper := groupWithDroppedWrites(t, 2)
+	dropper.redis.Save()
+	dropper.redis.Kill()
+	dropper.redis.Run() // with enough databases
+	g.awaitDroppedWrites(dropper, true)
+	if err := g.switchTo(dropper.name); !errors.Is(err, failover.ErrRefused) || !strings.Contains(err.Error(), "dropped writes") {
 		t.Fatalf("switch: %v", err)
 	}
 
-	unsound.redis.Kill()
-	unsound.redis.Wipe()
-	unsound.redis.Run()
-	g.awaitUnsound(unsound, false)
+	dropper.redis.Kill()
+	dropper.redis.Wipe()
+	dropper.redis.Run()
+	g.awaitDroppedWrites(dropper, false)
 	g.awaitReady(master)
-	if err := g.switchTo(unsound.name); err != nil {
+	if err := g.switchTo(dropper.name); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -160,39 +160,39 @@ func TestFullCopyHealsARunningServer(t *testing.T) {
 	other.redis.Do("SET", "list", "of another type")
 	other.redis.Do("CONFIG", "SET", "replica-read-only", "yes")
 	master.redis.Do("RPUSH", "list", 1)
-	g.awaitUnsound(other, true)
+	g.awaitDroppedWrites(other, true)
 	other.redis.Master() // its agent makes it a replica again, by a full copy
-	g.awaitUnsound(other, false)
+	g.awaitDroppedWrites(other, false)
 	g.awaitReady(master)
 	if err := g.switchTo(other.name); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestElectionPrefersASoundReplica(t *testing.T) {
+func TestElectionAvoidsDroppedWrites(t *testing.T) {
 	t.Parallel()
-	g, master, unsound := groupWithUnsound(t, 3)
+	g, master, dropper := groupWithDroppedWrites(t, 3)
 	g.spread(master, "last")
 	epoch := g.f.View().Epoch
 	master.redis.Kill()
 	next, v := g.awaitMaster(epoch)
-	if lost := v.History[len(v.History)-1].Lost; next == unsound || len(lost) > 0 {
+	if lost := v.History[len(v.History)-1].Lost; next == dropper || len(lost) > 0 {
 		t.Errorf("%s took over, with the losses %v", next.name, lost)
 	}
 }
 
-func TestUnsoundReplicaIsTheLastResort(t *testing.T) {
+func TestDroppedWritesAreTheLastResort(t *testing.T) {
 	t.Parallel()
-	g, master, unsound := groupWithUnsound(t, 2)
+	g, master, dropper := groupWithDroppedWrites(t, 2)
 	epoch := g.f.View().Epoch
 	master.redis.Kill()
 	_, v := g.awaitMaster(epoch)
-	if lost := v.History[len(v.History)-1].Lost[unsound.name]; !strings.Contains(lost.Why, "writes may be lost") {
+	if lost := v.History[len(v.History)-1].Lost[dropper.name]; !strings.Contains(lost.Why, "writes may be lost") {
 		t.Errorf("the history has %+v", lost)
 	}
 	master.redis.Wipe()
 	master.redis.Run()
-	g.awaitReady(unsound)
+	g.awaitReady(dropper)
 	if err := g.switchTo(master.name); err != nil {
 		t.Fatal(err)
 	}
