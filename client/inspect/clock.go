@@ -28,24 +28,24 @@ const (
 // session would have sent its next heartbeat. It then calls read again, with the clock of the
 // heartbeats. The wait takes at most half of the time that ctx has left.
 func Read[T any](ctx context.Context, st Store, read func(*PinnedStore) (T, error)) (result T, err error) {
-	m, err := At(ctx, st, 0, time.Now())
+	ps, err := At(ctx, st, 0, time.Now())
 	if err != nil {
 		return result, err
 	}
-	result, err = read(m)
-	suspects := m.suspects()
+	result, err = read(ps)
+	suspects := ps.suspects()
 	if err != nil || len(suspects) == 0 {
 		return result, err
 	}
 	lead, unheard, err := listen(ctx, st, suspects)
 	if err == nil {
-		m, err = At(ctx, st, 0, time.Now().Add(lead))
+		ps, err = At(ctx, st, 0, time.Now().Add(lead))
 	}
 	if err != nil {
 		return *new(T), err
 	}
-	m.unheard = unheard
-	return read(m)
+	ps.unheard = unheard
+	return read(ps)
 }
 
 // suspects returns the sessions that were used, and whose state depends on a clock that may be wrong.

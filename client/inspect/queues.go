@@ -23,7 +23,7 @@ type Queue struct {
 	Oldest time.Time `json:"oldest,omitzero"`
 	// Reason is why its last buried job has failed, or empty.
 	Reason string `json:"reason,omitempty"`
-	// Workers is the number of workers that wait for a job. Only Moment.Queue sets it.
+	// Workers is the number of workers that wait for a job. Only PinnedStore.Queue sets it.
 	Workers int `json:"-"`
 
 	lastBuried string // path

@@ -12,7 +12,7 @@ import (
 )
 
 // Rollout returns the instances of 'doozer exec' that use the directory dir or one below it, or all
-// if dir is empty. The history has no reports of instances, so a past Moment has none.
+// if dir is empty. The history has no reports of instances, so a past PinnedStore has none.
 func (ps *PinnedStore) Rollout(ctx context.Context, dir string) (rollout.Status, error) {
 	return rollout.Read(ctx, ps, dir, ps.now)
 }

@@ -94,14 +94,15 @@ func askNodes(ctx context.Context, db *client.Client) (*clusterStatus, error) {
 	if err != nil {
 		return nil, err
 	}
-	v, err := newClusterStatus(nodes)
+	cs, err := newClusterStatus(nodes)
 	if err != nil {
 		return nil, err
 	}
-	return v, v.checkVoters()
+	return cs, cs.checkVoters()
 }
 
-// askNodesAgain is like look, but also fails if the leader or the voters are not those of first.
+// askNodesAgain is like askNodes, but also fails if the leader or the voters are not those of
+// first.
 func askNodesAgain(ctx context.Context, db *client.Client, first *clusterStatus) (*clusterStatus, error) {
 	now, err := askNodes(ctx, db)
 	if err != nil {

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// requiredFiles describes ordinary files that a running recipe can't do without. Undo may change their
-// values, but does not delete them while the recipe is in use.
+// requiredFiles describes ordinary files that a running recipe can't do without. Undo may change
+// their values, but does not delete them while the recipe is in use.
 type requiredFiles struct {
 	Path *regexp.Regexp
 	// By is the path of the live state that shows that the recipe is in use. $1 stands for

@@ -74,8 +74,8 @@ func NewReader(r io.Reader) (io.Reader, error) {
 	return transform.NewReader(in, decoder), nil
 }
 
-// utf16Checker fails at the character with which x/text replaces damaged UTF-16, and at the zero with
-// which the text begins if the mark was that of UTF-32.
+// utf16Checker fails at the character with which x/text replaces damaged UTF-16, and at the zero
+// with which the text begins if the mark was that of UTF-32.
 type utf16Checker struct{ transform.NopResetter }
 
 func (utf16Checker) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {

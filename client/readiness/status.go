@@ -29,35 +29,36 @@ type clusterStatus struct {
 	asked  int                          // number of nodes that the client knows
 }
 
-// newClusterStatus returns the view for a result of Client.Status. It fails without a leader.
+// newClusterStatus returns the clusterStatus for a result of Client.Status. It fails without a
+// leader.
 func newClusterStatus(nodes []client.NodeStatus) (*clusterStatus, error) {
-	v := &clusterStatus{nodes: map[uint64]client.NodeStatus{}, asked: len(nodes)}
+	cs := &clusterStatus{nodes: map[uint64]client.NodeStatus{}, asked: len(nodes)}
 	var silent []string
 	for _, n := range nodes {
 		if !n.Reachable {
 			silent = append(silent, fmt.Sprintf("%s: %v", n.Addr, n.Err))
 			continue
 		}
-		v.nodes[n.ID] = n
-		if n.Role == client.RoleLeader && n.Term > v.leader.Term {
-			v.leader = n
+		cs.nodes[n.ID] = n
+		if n.Role == client.RoleLeader && n.Term > cs.leader.Term {
+			cs.leader = n
 		}
 	}
 	switch {
-	case len(v.nodes) == 0:
+	case len(cs.nodes) == 0:
 		return nil, fmt.Errorf("%w (%s)", ErrNoAnswer, strings.Join(silent, "; "))
-	case v.leader.ID == 0:
+	case cs.leader.ID == 0:
 		return nil, joinProblems(slices.Insert(silent, 0, "no leader answers"))
 	}
-	if i := slices.IndexFunc(nodes, v.isForeign); i >= 0 {
-		return nil, fmt.Errorf("%s and %s belong to different clusters or timelines", v.leader.Addr, nodes[i].Addr)
+	if i := slices.IndexFunc(nodes, cs.isForeign); i >= 0 {
+		return nil, fmt.Errorf("%s and %s belong to different clusters or timelines", cs.leader.Addr, nodes[i].Addr)
 	}
-	for _, m := range v.leader.Members {
+	for _, m := range cs.leader.Members {
 		if m.Voter {
-			v.voters = append(v.voters, m)
+			cs.voters = append(cs.voters, m)
 		}
 	}
-	return v, nil
+	return cs, nil
 }
 
 // isForeign reports whether n has the data of another cluster or timeline than the leader.

@@ -25,25 +25,25 @@ type pathHistory struct {
 	thinned bool
 }
 
-// readPathHistory reads the past of path.
+// readPathHistory reads the history at and below path.
 func readPathHistory(ctx context.Context, db *client.Client, path string) (*pathHistory, error) {
-	p := &pathHistory{path: path, changes: map[string]int{}}
+	ph := &pathHistory{path: path, changes: map[string]int{}}
 	switch info, err := db.Stat(ctx, path); {
 	case err == nil:
-		p.info = &info
+		ph.info = &info
 	case !errors.Is(err, client.ErrNotExist) && !errors.Is(err, client.ErrNotDir):
 		return nil, err
 	}
-	thinned := client.Thinned(func(oldest int64) { p.thinned = p.thinned || oldest > 0 })
+	thinned := client.Thinned(func(oldest int64) { ph.thinned = ph.thinned || oldest > 0 })
 	for ev, err := range fileset.Of(path).Log(ctx, db, client.NoValues(), thinned) {
 		if err != nil {
 			return nil, err
 		}
 		if ev.Path != store.ForgetFile { // the store keeps the record of who forgot what
-			p.changes[ev.Path]++
+			ph.changes[ev.Path]++
 		}
 	}
-	return p, nil
+	return ph, nil
 }
 
 // known reports whether the path exists or has a past. If not, it is probably misspelled.
@@ -80,22 +80,22 @@ type pathHistoryJSON struct {
 }
 
 // printPathHistory prints the result of --dry-run.
-func (c *command) printPathHistory(p *pathHistory) error {
-	for _, path := range slices.Sorted(maps.Keys(p.changes)) {
-		if err := c.Print(fmt.Sprint(p.changes[path], " ", path), pathHistoryJSON{path, p.changes[path]}); err != nil {
+func (c *command) printPathHistory(ph *pathHistory) error {
+	for _, path := range slices.Sorted(maps.Keys(ph.changes)) {
+		if err := c.Print(fmt.Sprint(ph.changes[path], " ", path), pathHistoryJSON{path, ph.changes[path]}); err != nil {
 			return err
 		}
 	}
 	if err := c.Stdout.Flush(); err != nil {
 		return err
 	}
-	c.Warn("would erase " + p.String())
+	c.Warn("would erase " + ph.String())
 	var above []string
-	for dir := p.path; dir != "/"; {
+	for dir := ph.path; dir != "/"; {
 		dir = path.Dir(dir)
 		above = append(above, dir)
 	}
-	if above != nil && len(p.changes) > 0 {
+	if above != nil && len(ph.changes) > 0 {
 		c.Warn("revert, diff and find would then reach back only to the last of these changes, also for " + strings.Join(above, " and "))
 	}
 	return nil
@@ -133,7 +133,7 @@ func (c *command) checkKeys(ctx context.Context, db *client.Client, named *pathH
 func missedKey(ctx context.Context, db *client.Client, path string, files []string) error {
 	for _, file := range files {
 		for _, meant := range []string{file, strings.TrimSuffix(file, "=")} {
-			if p, err := readPathHistory(ctx, db, meant); err == nil && p.known() {
+			if ph, err := readPathHistory(ctx, db, meant); err == nil && ph.known() {
 				return cli.Exit(cli.StatusNoFile, fmt.Errorf("%s does not exist and has no past; "+
 					"etcd keys have encoded paths: you may want %s", path, cli.ShellQuote(meant)))
 			}

@@ -70,8 +70,8 @@ func (f *agentFlags) localServers() ([]localServer, error) {
 		if strings.Contains(redis, "=") {
 			return nil, cli.Usagef("--redis %s already names its group: remove --group", redis)
 		}
-		p, err := f.localServer(f.group, redis, nil)
-		return []localServer{p}, err
+		srv, err := f.localServer(f.group, redis, nil)
+		return []localServer{srv}, err
 	}
 	var groups, addrs []string
 	for _, v := range f.redis.values {
@@ -90,11 +90,11 @@ func (f *agentFlags) localServers() ([]localServer, error) {
 	}
 	var list []localServer
 	for i, group := range groups {
-		p, err := f.localServer(group, addrs[i], groups)
+		srv, err := f.localServer(group, addrs[i], groups)
 		if err != nil {
 			return nil, err
 		}
-		list = append(list, p)
+		list = append(list, srv)
 	}
 	return list, nil
 }
@@ -102,9 +102,9 @@ func (f *agentFlags) localServers() ([]localServer, error) {
 // localServer returns the settings of one server, with defaults for those that were not
 // given.
 func (f *agentFlags) localServer(group, redis string, groups []string) (localServer, error) {
-	p := localServer{group: group, redis: redis, priority: 100}
+	srv := localServer{group: group, redis: redis, priority: 100}
 	if err := checkGroup(group); err != nil {
-		return p, cli.Usagef("%w", err)
+		return srv, cli.Usagef("%w", err)
 	}
 	var wrong error
 	get := func(flag *valueFlag) (value string, own bool) {
@@ -112,40 +112,40 @@ func (f *agentFlags) localServer(group, redis string, groups []string) (localSer
 		wrong = cmp.Or(wrong, err)
 		return value, own
 	}
-	p.announce, _ = get(&f.announce)
-	p.name, _ = get(&f.name)
-	p.authFile, _ = get(&f.authFile)
+	srv.announce, _ = get(&f.announce)
+	srv.name, _ = get(&f.name)
+	srv.authFile, _ = get(&f.authFile)
 	priority, _ := get(&f.priority)
 	dir, ownDir := get(&f.dir)
 	if wrong != nil {
-		return p, wrong
+		return srv, wrong
 	}
 	if priority != "" {
 		var err error
-		if p.priority, err = strconv.Atoi(priority); err != nil || p.priority < 0 || p.priority > 1<<20 {
-			return p, cli.Usagef("--priority must be between 0 and %d", 1<<20)
+		if srv.priority, err = strconv.Atoi(priority); err != nil || srv.priority < 0 || srv.priority > 1<<20 {
+			return srv, cli.Usagef("--priority must be between 0 and %d", 1<<20)
 		}
 	}
-	p.announce = announceAddr(p.announce, redis)
-	if p.name == "" {
-		p.name = strings.ToLower(strings.Trim(strings.NewReplacer(":", "-", "[", "", "]", "").Replace(p.announce), "-"))
+	srv.announce = announceAddr(srv.announce, redis)
+	if srv.name == "" {
+		srv.name = strings.ToLower(strings.Trim(strings.NewReplacer(":", "-", "[", "", "]", "").Replace(srv.announce), "-"))
 	}
-	if err := failover.CheckNode(p.name); err != nil {
-		return p, cli.Usagef("%w", err)
+	if err := failover.CheckNode(srv.name); err != nil {
+		return srv, cli.Usagef("%w", err)
 	}
 	switch {
 	case dir == "":
 		home, err := os.UserHomeDir()
 		if err != nil {
-			return p, cli.Usagef("missing flag --dir: %w", err)
+			return srv, cli.Usagef("missing flag --dir: %w", err)
 		}
-		p.dir = filepath.Join(home, ".local/state/doozer-redis", group, p.name)
+		srv.dir = filepath.Join(home, ".local/state/doozer-redis", group, srv.name)
 	case groups != nil && !ownDir:
-		p.dir = filepath.Join(dir, group)
+		srv.dir = filepath.Join(dir, group)
 	default:
-		p.dir = dir
+		srv.dir = dir
 	}
-	return p, nil
+	return srv, nil
 }
 
 // announceAddr returns the address of --announce, with the port of redis if it has

@@ -27,7 +27,7 @@ func healthy() []client.NodeStatus {
 	return nodes
 }
 
-func TestView(t *testing.T) {
+func TestClusterStatus(t *testing.T) {
 	type nodes = []client.NodeStatus
 	const yes = "<nil>"
 	for _, c := range []struct {
@@ -58,12 +58,12 @@ func TestView(t *testing.T) {
 	} {
 		n := healthy()
 		c.change(n)
-		v, err := newClusterStatus(n)
+		cs, err := newClusterStatus(n)
 		if err == nil {
-			err = v.checkVoters()
+			err = cs.checkVoters()
 		}
 		if err == nil {
-			err = v.checkStored(10)
+			err = cs.checkStored(10)
 		}
 		if got := fmt.Sprint(err); got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
@@ -78,11 +78,11 @@ func TestTooSmall(t *testing.T) {
 	}{{1, 1, true}, {2, 2, true}, {3, 1, false}, {1, 3, false}} {
 		n := healthy()[:c.asked]
 		n[0].Members = n[0].Members[:c.members]
-		v, err := newClusterStatus(n)
+		cs, err := newClusterStatus(n)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := v.checkVoters(); err == nil || errors.Is(err, ErrTooSmall) != c.want {
+		if err := cs.checkVoters(); err == nil || errors.Is(err, ErrTooSmall) != c.want {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
