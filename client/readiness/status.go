@@ -127,9 +127,7 @@ func (cs *clusterStatus) linkProblem(m client.Member) string {
 		direct := slices.ContainsFunc(n.Members, func(to client.Member) bool {
 			return to.ID == peer.ID && to.Connected && !to.Relayed
 		})
-		// A node of 0.8.0 doesn't set Relayed, and only warns.
-		warned := strings.Contains(n.Warning, fmt.Sprintf("the link from %s to %s at ", n.Name, peer.Name))
-		if !direct || warned {
+		if !direct {
 			return "has no direct link to " + peer.Name
 		}
 	}

@@ -37,7 +37,6 @@ func TestClusterStatus(t *testing.T) {
 		{func(nodes) {}, yes},
 		{func(n nodes) { n[3].Reachable = false }, yes},
 		{func(n nodes) { n[1].Warning = "the link from b to d at d:2 is broken" }, yes},
-		{func(n nodes) { n[1].Warning = "the link from b to c at c:2 is broken" }, "b (2) has no direct link to c"},
 		{func(n nodes) { n[1].DiskFree = 0 }, yes}, // unknown
 		{func(n nodes) { n[1].DiskFree, n[1].Warning = 0, "make room" }, "b (2) has a full disk, and may exit at any write"},
 		{func(n nodes) { n[1].DiskFree, n[1].Warning = 1<<20, "make room" }, "b (2) has a full disk, and may exit at any write"},

@@ -1,11 +1,6 @@
 package failover
 
-import (
-	"testing"
-	"time"
-
-	"github.com/doozer-store/doozer/client"
-)
+import "testing"
 
 func TestCauseOfRegister(t *testing.T) {
 	for fields, want := range map[string]Cause{
@@ -20,19 +15,5 @@ func TestCauseOfRegister(t *testing.T) {
 		if r.Cause != want || err != nil {
 			t.Errorf("%s: cause = %q, %v; want %q", fields, r.Cause, err, want)
 		}
-	}
-}
-
-func TestWarningOfFailsafe(t *testing.T) {
-	p, err := PathsOf("g")
-	if err != nil {
-		t.Fatal(err)
-	}
-	v := Build(p, map[string]client.File{
-		p.Node("a"): {Value: Node{Addr: "a:1", Session: "s"}.Encode()},
-		p.Stat("a"): {Value: []byte(`{"warning":"x; failsafe has no effect: y"}`)},
-	}, func(string) (bool, time.Time) { return true, time.Time{} })
-	if n, _ := v.Node("a"); !n.Stat.NoFailsafe {
-		t.Errorf("the warning of an agent of 0.8.0 is read as %+v", n.Stat)
 	}
 }
