@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -47,11 +48,10 @@ func buildDoozer(src, dir string) error {
 	return nil
 }
 
-// buildRevision builds doozer and doozerd of a revision in dir. It also builds this
-// program inside that revision's tree: the result measures in today's way, with that
-// revision's client. So this program may use only the API that those revisions have,
-// except for the packages that inject faults, which it takes along. It also takes along
-// the helpers that a revision has under other paths.
+// buildRevision builds doozer and doozerd of a revision in dir. It also builds this program inside
+// that revision's tree: the result measures in today's way, with that revision's client. So this
+// program may use only the API that those revisions have. It takes along the helpers that a
+// revision has under other paths.
 func buildRevision(rev, dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, "bench")); err == nil {
 		return nil // it is built last
@@ -60,8 +60,14 @@ func buildRevision(rev, dir string) error {
 	if err := extract(rev, src); err != nil {
 		return err
 	}
+	if err := buildDoozer(src, dir); err != nil { // before any of its packages is replaced
+		return err
+	}
 	bench := filepath.Join(src, "test", "bench")
-	along := []string{"test/bench", "drill/proxy", "drill/strace"}
+	along := []string{"test/bench"}
+	if _, err := os.Stat(filepath.Join(src, "drill/testbed")); err != nil {
+		along = append(along, "drill/proxy", "drill/strace") // today's testbed needs today's
+	}
 	for _, pkg := range []string{"drill/testbed", "client/readiness", "internal/format", "internal/sys"} {
 		if _, err := os.Stat(filepath.Join(src, pkg)); err != nil {
 			along = append(along, pkg)
@@ -74,10 +80,20 @@ func buildRevision(rev, dir string) error {
 			return err
 		}
 	}
-	if err := buildDoozer(src, dir); err != nil {
+	if err := addGeneration(filepath.Join(src, "client/session/session.go")); err != nil {
 		return err
 	}
 	return build(bench, ".", filepath.Join(dir, "bench"), "-mod=mod")
+}
+
+// addGeneration adds the method Session.Generation to a revision's file that calls it Life.
+func addGeneration(file string) error {
+	const alias = "func (s *Session) Generation(ctx context.Context) (*Life, error) { return s.Life(ctx) }\n"
+	text, err := os.ReadFile(file)
+	if err != nil || !bytes.Contains(text, []byte("func (s *Session) Life(")) {
+		return err
+	}
+	return os.WriteFile(file, append(text, alias...), 0o644)
 }
 
 // extract writes the tree of a git revision to dir.
