@@ -65,7 +65,7 @@ func (c *Client) readLog(ctx context.Context, p *logPosition, yield func(Event, 
 		if err := c.router.AwaitCluster(ctx); err != nil {
 			return err
 		}
-		key := c.cfg.keys.Generation()
+		key := c.cfg.keys.Reloads()
 		conn, err := c.router.StreamConn(avoid)
 		if err != nil {
 			return err

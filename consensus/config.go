@@ -83,7 +83,7 @@ func (c *Config) prepare() error {
 		return errors.New("consensus: node id 0")
 	}
 	if c.Log == nil || c.Transport == nil || c.Machine == nil || c.WallClock == nil {
-		return errors.New("consensus: Config lacks Log, Transport, Machine or Wall")
+		return errors.New("consensus: Config lacks Log, Transport, Machine or WallClock")
 	}
 	if len(c.State.ConfState.GetVoters()) == 0 || c.State.Index == 0 {
 		return fmt.Errorf("consensus: the state at index %d has no voters", c.State.Index)

@@ -23,7 +23,7 @@ type reaper struct {
 
 // startReaper removes the dead instances of a service until release is called.
 func startReaper(s *session.Session, name string) (release func()) {
-	all := s.Value("registry guards", func() any { return &reaperSet{byService: map[string]*reaper{}} }).(*reaperSet)
+	all := s.Value("registry reapers", func() any { return &reaperSet{byService: map[string]*reaper{}} }).(*reaperSet)
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	r := all.byService[name]

@@ -13,12 +13,12 @@ import (
 // keeps the key with which it began. When a node denies a request, the client calls
 // Renew, which closes the connections with an outdated key.
 //
-// Generation and Renew can be called on a nil Renewer, for a client without a key.
+// Reloads and Renew can be called on a nil Renewer, for a client without a key.
 type Renewer struct {
 	k *Keys
-	// generation counts the calls of Renew that found a changed file. It is written
+	// reloads counts the calls of Renew that found a changed file. It is written
 	// with mu held.
-	generation atomic.Uint64
+	reloads atomic.Uint64
 
 	mu      sync.Mutex
 	renewed *File // at the last Renew; no open connection is older
@@ -42,18 +42,18 @@ func (r *Renewer) Dial() credentials.TransportCredentials {
 	return dialer{TransportCredentials: credentials.NewTLS(nil), k: r.k, check: (*File).isCluster, renewer: r}
 }
 
-// Generation returns the argument for Renew. Call it before sending a request.
-func (r *Renewer) Generation() uint64 {
+// Reloads returns the argument for Renew. Call it before sending a request.
+func (r *Renewer) Reloads() uint64 {
 	if r == nil {
 		return 0
 	}
-	return r.generation.Load()
+	return r.reloads.Load()
 }
 
 // Renew reads the file at once if it has changed, and closes the connections that
-// began before the change. It reports whether a request that was sent in the given
-// generation may have used an outdated key, and so deserves another attempt.
-func (r *Renewer) Renew(generation uint64) bool {
+// began before the change. seen is the result of Reloads before a request. Renew reports
+// whether that request may have used an outdated key, and so deserves another attempt.
+func (r *Renewer) Renew(seen uint64) bool {
 	if r == nil {
 		return false
 	}
@@ -69,9 +69,9 @@ func (r *Renewer) Renew(generation uint64) bool {
 				_ = c.Conn.Close() // gRPC notices it, and closes c
 			}
 		}
-		r.generation.Add(1)
+		r.reloads.Add(1)
 	}
-	return r.generation.Load() != generation
+	return r.reloads.Load() != seen
 }
 
 // track returns raw as a connection that Renew can close, and the file for its

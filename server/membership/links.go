@@ -26,7 +26,7 @@ func (m *Member) Relayed(id uint64) bool {
 }
 
 // LinkWarning names the peers that this node reaches only through other nodes, or
-// returns "". Clients of 0.8.0 look for its words.
+// returns "".
 func (m *Member) LinkWarning() string {
 	var broken []string
 	peers := m.roster.Peers()

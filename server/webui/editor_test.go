@@ -165,8 +165,8 @@ func (m *team) singleKeys() {
 	m.shows(".pane .value", "old")
 }
 
-// lostAnswers uses the dialogs that write while the node's answer is slow, and then lost.
-func (m *team) lostAnswers() {
+// droppedAnswers uses the dialogs that write while the node's answer is slow, and then lost.
+func (m *team) droppedAnswers() {
 	keeper := m.session()
 	held, err := lock.Acquire(m.t.Context(), keeper, "kept")
 	m.check(err)

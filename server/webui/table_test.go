@@ -34,7 +34,7 @@ func TestEditing(t *testing.T) {
 		{"tableConflicts", m.tableConflicts},
 		{"focusedField", m.focusedField},
 		{"tooLarge", m.tooLarge},
-		{"lostResponse", m.lostResponse},
+		{"droppedResponse", m.droppedResponse},
 		{"draftsSurvive", m.draftsSurvive},
 		{"tableRights", m.tableRights},
 		{"tableOfKeys", m.tableOfKeys},
@@ -402,8 +402,8 @@ func (m *team) tooLarge() {
 	}
 }
 
-// lostResponse saves through a proxy that loses the request, and then the response.
-func (m *team) lostResponse() {
+// droppedResponse saves through a proxy that loses the request, and then the response.
+func (m *team) droppedResponse() {
 	arrives := make(chan bool, 1)
 	m.interceptWrites(func(rw http.ResponseWriter, forward func(http.ResponseWriter)) {
 		arrived, failing := <-arrives

@@ -36,7 +36,7 @@ func TestTeamwork(t *testing.T) {
 		{"failedSave", m.failedSave},
 		{"newToken", m.newToken},
 		{"singleKeys", m.singleKeys},
-		{"lostAnswers", m.lostAnswers},
+		{"droppedAnswers", m.droppedAnswers},
 		{"repeatedWrite", m.repeatedWrite},
 		{"unwatchedSessions", m.unwatchedSessions},
 		{"unwatchedLocks", m.unwatchedLocks},

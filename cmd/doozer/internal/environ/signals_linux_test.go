@@ -203,7 +203,7 @@ func TestSignalDuringAChange(t *testing.T) {
 func (s *signalTrial) awaitProbe(previous string) (pid string) {
 	need.Program(s.T, "pgrep")
 	clitest.Until(s.cluster, "the guard is ready", func() (bool, string) {
-		out, err := exec.Command("pgrep", "--session", fmt.Sprint(s.doozer.Process.Pid), "--full", "doozer_witness").CombinedOutput()
+		out, err := exec.Command("pgrep", "--session", fmt.Sprint(s.doozer.Process.Pid), "--full", "doozer_probe").CombinedOutput()
 		pid = string(out)
 		return err == nil && pid != previous, pid
 	})

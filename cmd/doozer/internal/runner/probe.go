@@ -19,7 +19,7 @@ type signalProbe struct {
 
 // probeScript turns SIGQUIT into a status, because that signal would dump a core. The name of its
 // variable identifies the probe in a list of processes.
-const probeScript = "trap 'exit 131' QUIT; read doozer_witness; exit 0"
+const probeScript = "trap 'exit 131' QUIT; read doozer_probe; exit 0"
 
 // join starts the probe in a process group, unless it already runs.
 func (p *signalProbe) join(group int) {
