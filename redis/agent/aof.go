@@ -16,7 +16,8 @@ import (
 type aofReader struct {
 	*env
 	disk stall.Worker
-	// seq is the result of baseSeq while INFO has the values in seqOf.
+	// seq caches the result of baseSeq. seqOf has the fields of INFO for which it was read; when
+	// one of them changes, baseSeq reads the manifest again.
 	seq   int64
 	seqOf [4]string
 }

@@ -73,7 +73,8 @@ func (c *copySaver) save(ctx context.Context, v *failover.View, epoch int64) err
 // replicaOfCommand returns the command with which an operator makes the server at addr a
 // replica of master. The agent then has nothing left to save.
 func replicaOfCommand(addr, master string) string {
-	host, port, _ := net.SplitHostPort(addr) // Config.check has parsed both
+	// Both addresses are valid: each has passed Config.check in the agent that announces it.
+	host, port, _ := net.SplitHostPort(addr)
 	masterHost, masterPort, _ := net.SplitHostPort(master)
 	return fmt.Sprintf("redis-cli -h %s -p %s REPLICAOF %s %s", host, port, masterHost, masterPort)
 }

@@ -19,7 +19,9 @@ import (
 )
 
 // Only the loop can replace a master that hangs, while the heartbeats and the promises continue
-// without it. So it must outlast a disk that stalls. These are all its uses of a disk:
+// without it. So it must outlast a disk that stalls. The table has all its uses of a disk, and how
+// each copes with a stall. "The last result counts" means that a slow read is not awaited, and the
+// result of the previous read is used.
 //
 //	the records below               written in the background; read only in Open
 //	the configuration of Redis      the last result counts; awaited until the node has joined
@@ -30,7 +32,10 @@ import (
 //
 // The hook runs on its own goroutine, and the program's log has a queue.
 
-// The records in the agent's directory, besides those of package position.
+// The records in the agent's directory, besides those of package position. floorFile has the floor,
+// and droppedWritesFile a droppedWriteRecord. copyFile has no data of Redis, but the position at
+// which a full copy from the master began (fullCopyTracker.from). fencedFile has the run id of a
+// process that started fenced.
 const (
 	floorFile         = "floor.json"
 	droppedWritesFile = "soundness.json"
@@ -110,9 +115,10 @@ func writeFile(path string, data []byte) error {
 // sector is the number of bytes that a disk writes at once.
 const sector = 512
 
-// writeInPlace is like writeFile for a JSON object that changes every few seconds. A new file
-// would make ext4 commit its journal, which has the size of the append-only file but not its newest
-// data. After a power cut, that file would end in zeros, and Redis would not start.
+// writeInPlace is like writeFile for a JSON object that changes every few seconds. A new file would
+// make ext4 commit its journal. That records the new length of the append-only file, but not its
+// newest data. After a power cut, the append-only file would end in zeros, and Redis would not
+// start.
 //
 // If the write is torn, the old and the new object are both lost. That is safe only for the
 // position: without it, a server can't win an election.

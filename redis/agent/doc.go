@@ -1,14 +1,21 @@
 // Package agent (internal to doozer) implements the process that runs beside each Redis of a group,
 // for 'doozer redis agent'.
 //
-// The agents of a group agree on its master through a file in the store, the register. A master
-// accepts writes only while its agent keeps the gate open: connections that Redis counts as
-// replicas, and that it needs for min-replicas-to-write. Package failover describes the files,
-// package policy has the other terms, and ../DESIGN.md the guarantees.
+// The agents of a group agree on its master through a file in the store that names it, the
+// register. A master accepts writes only while its agent keeps the gate open. The gate is a set of
+// connections on which the agent poses as replicas. Without them, Redis has too few replicas for
+// min-replicas-to-write, and rejects writes.
 //
-// An agent registers its Redis, keeps the master's gate open while that is allowed, detects the
-// failure of a master, and carries out its part of a failover. policy.Decide chooses each action;
-// this package executes it.
+// The epoch is the rev of the register: the revision of the store at which it was last written. A
+// bid describes a server's data for an election. The floor is the replication position that the
+// next master must have reached. To fence a Redis is to make it a replica of an address without a
+// server, so that its data stays as it is. With a promise, an agent agrees not to replace the
+// master for a time; see package promise. Package failover describes the files, package policy has
+// the other terms, and ../DESIGN.md the guarantees.
+//
+// An agent registers its Redis (register.go writes the node's own file, not the register), keeps
+// the master's gate open while that is allowed, detects the failure of a master, and carries out
+// its part of a failover. policy.Decide chooses each action; this package executes it.
 //
 //	a, err := agent.Open(ctx, agent.Config{Store: c, Group: "g", Name: "n1", Redis: "127.0.0.1:6379"})
 //	err = a.Run(ctx)

@@ -31,7 +31,7 @@ type droppedWriteRecord struct {
 	// ErrorsPredateAgent reports that the errors are older than the first record. They prove
 	// nothing, because the counter survives a full copy.
 	ErrorsPredateAgent bool `json:"inherited,omitempty"`
-	// DroppedWrites reports that the data lacks writes. Only then are the other fields set.
+	// DroppedWrites reports that the data lacks writes. Only then are the fields below set.
 	DroppedWrites bool `json:"unsound,omitempty"`
 	// Start is the first offset in the backlog, and Size the limit of its length, when the
 	// process was found to have dropped writes.

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// aofRewrite is the state of the attempts to replace an append-only file that has a position.Hole.
+// aofRewrite is the state of the attempts to replace an append-only file that has a hole: zeros
+// that a failed write has left, and that keep Redis from loading the file. See position.Hole.
 type aofRewrite struct {
 	next    time.Time // the earliest time of the next attempt
 	refusal error     // Redis's reply to the last one

@@ -8,7 +8,9 @@ const (
 	// checkEvery is the interval at which the agent checks its Redis if nothing
 	// happens.
 	checkEvery = 500 * time.Millisecond
-	// recordPoll is the interval at which it checks a late record for which the gate waits.
+	// recordPoll is the interval at which the agent checks whether a corrected record of the
+	// position has reached the disk. The gate can't open before that; see
+	// position.Recorder.CorrectionPending.
 	recordPoll = 20 * time.Millisecond
 	// retryAfter is the pause after a failed action. It doubles with each
 	// consecutive failure, up to retryMax.
@@ -67,11 +69,12 @@ const (
 	// ackLagS is the highest lag of a replica that works. It acknowledges once a second, and
 	// Redis counts whole seconds.
 	ackLagS = 1
-	// storeSilence is the time after which a master without replicas gives up on the store.
-	// With the second or two in which it notices the replicas, it loses less than 3 s of writes.
+	// storeSilence is the time without an answer after which the store counts as silent, for a
+	// master that hears no replica; see writePauser. With the second or two that the master needs
+	// to notice the silence of the replicas, it loses less than 3 s of writes.
 	storeSilence = 2 * pauseCheckEvery
 	// storeSilenceMax is the same for a store that has answered late. The master has noticed the
-	// replicas by then, so this too loses less than 3 s of writes.
+	// silence of the replicas by then, so this too loses less than 3 s of writes.
 	storeSilenceMax = 2 * time.Second
 	// masterProbeLimit bounds one request to another node's Redis, with the time to connect.
 	masterProbeLimit = 1500 * time.Millisecond

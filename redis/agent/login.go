@@ -45,7 +45,8 @@ func (l *loginCheck) check(ctx context.Context, c credentials) {
 	l.at = time.Now()
 	ctx, cancel := context.WithTimeout(ctx, loginLimit)
 	defer cancel()
-	// A connection of the reserve needs no password if it is older than the first one.
+	// This target has no Reserve, so that the connection is new. One that was opened before Redis
+	// got its first password needs none, and would prove nothing.
 	var chains certChains
 	conn, err := replica.Open(ctx, replica.Target{Addr: l.cfg.Redis, TLS: chains.record(l.cfg.TLS), User: c.user, Password: c.password})
 	if err == nil {

@@ -148,7 +148,8 @@ func answered(err error) bool {
 	return err == nil || !rediserr.TimedOut(err) && !errors.Is(err, io.EOF)
 }
 
-// ask returns the run id of the server that announces addr. If it needs a connection, it dials at.
+// ask returns the run id of the server that announces addr. The parameter at is the address to dial
+// if there is no connection yet: addr itself, or the IP address and port to which it last resolved.
 func (mp *masterProbe) ask(ctx context.Context, addr, at string) (runID string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, masterProbeLimit)
 	defer cancel()

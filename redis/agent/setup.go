@@ -50,8 +50,8 @@ func (s *setup) run(ctx context.Context, v *failover.View, gated bool) {
 	}
 }
 
-// prepare checks a process, and sets it up. It stores any problem in the state. It
-// sets prepared if it need not run again for this process.
+// prepare checks a process, and sets it up. It stores any problem in the state. It sets
+// preparedRunID if it need not run again for this process.
 func (s *setup) prepare(ctx context.Context, v *failover.View, gated bool) {
 	before, local := s.state.problem, &s.state.local
 	s.state.problem = ""

@@ -12,9 +12,10 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
-// A failover creates files, but a full store accepts only writes that don't grow it. So
-// each agent keeps a spare file, and shrinks it in the same transaction. Most files count
-// as one spareStep, and a failover takes about three.
+// A failover creates files, but a full store accepts only writes that don't grow it. So each agent
+// keeps a spare file, and shrinks it in the same transaction. The sizes are in bytes. The store
+// counts each file as at least 1 KiB, so most files take one spareStep, and a failover takes about
+// three.
 const (
 	spareStep = 1 << 10
 	spareSize = 16 * spareStep

@@ -87,8 +87,9 @@ func (a *attempt) chargeValues(kvs ...*mvccpb.KeyValue) error {
 	return a.reserve()
 }
 
-// reserve makes room for a.held, or returns errNeedsRoom. Only keys need new memory, so
-// values never take the room of other identities.
+// reserve makes room for a.held, or returns errNeedsRoom. Keys need new memory, so they count in
+// full. Values share the memory of the store, so they raise the reservation only up to
+// limits.ResponseBytes, and never take the room of other identities.
 func (a *attempt) reserve() error {
 	keys := a.held.keys*keyOverhead + a.held.keyBytes
 	withValues := min(keys+a.held.valueBytes, int64(a.limits.ResponseBytes))
@@ -214,8 +215,8 @@ func (a *attempt) compactedRev() (int64, error) {
 	return rev, err
 }
 
-// firstRev returns the oldest revision from which clients may read and watch the keys. Other
-// keys may reach further back, or less far.
+// firstRev returns the oldest revision from which clients may read and watch the keys. The history
+// of other keys may be longer or shorter.
 func (a *attempt) firstRev(keys keyRange) (int64, error) {
 	rev, err := a.compactedRev()
 	if err != nil {

@@ -16,7 +16,7 @@ func (a *attempt) commit() (int64, error) {
 		cmd.Ops[i] = store.Op(op)
 	}
 	for _, path := range slices.Concat(a.requiredLeases, a.requiredFiles) {
-		cmd.Conds = append(cmd.Conds, unchanged(path, math.MaxInt64))
+		cmd.Conds = append(cmd.Conds, unchanged(path, math.MaxInt64)) // exists, at any rev
 	}
 	for path, f := range a.files {
 		cmd.Conds = append(cmd.Conds, stillHas(path, f))
@@ -74,7 +74,7 @@ func (a *attempt) rangeStems() []string {
 	return slices.Compact(stems)
 }
 
-// puts describes the keys that a puts.
+// puts describes the keys that the attempt puts.
 func (a *attempt) puts() []etcdfile.Meta {
 	var puts []etcdfile.Meta
 	for _, c := range a.changes {
@@ -89,7 +89,8 @@ func unchanged(path string, rev int64) store.Condition {
 	return store.Condition{Path: path, Kind: store.Unchanged, Rev: rev}
 }
 
-// stillHas returns the condition that path still has the file f, or none if f is nil.
+// stillHas returns the condition that path still has the file f. If f is nil, the condition is that
+// path is still missing.
 func stillHas(path string, f *client.File) store.Condition {
 	if f == nil {
 		return store.Condition{Path: path, Kind: store.Missing}

@@ -34,8 +34,8 @@ func (s *Server) count(ctx context.Context, r keyRange, rev int64) (int64, error
 	return s.countByScan(ctx, r, rev)
 }
 
-// gainedKeys returns how many more keys r has at the rev to than at the rev from. ok is false if
-// there are many changes in between, or if the history lacks some.
+// gainedKeys returns the growth in the number of keys of r between two revs. It is negative if the
+// range has shrunk. ok is false if there are many changes in between, or if the history lacks some.
 func (s *Server) gainedKeys(r keyRange, from, to int64) (n int64, ok bool) {
 	glob, bad := store.CompileGlob(r.glob())
 	if bad != nil {

@@ -52,6 +52,8 @@ func denied(e *store.Error) error {
 
 // convertError converts the error of a method. Clients compare the texts, so they are etcd's.
 func convertError(ctx context.Context, method string, err error) error {
+	// doozers reports that err comes from doozer's client, and etcds that it has a gRPC status, as
+	// etcd's errors do.
 	_, doozers := errors.AsType[*client.OpError](err)
 	s, etcds := status.FromError(err)
 	switch {

@@ -160,8 +160,9 @@ func (s *Server) watchLeases(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// expireLeases starts to revoke the expired leases, after a majority has responded. All servers
-// do that, and a keep-alive that arrives first defeats them all. Each revocation takes a slot.
+// expireLeases starts to revoke the expired leases, after a majority has responded. All servers do
+// that, and all their attempts fail if a keep-alive is committed first. slots limits the number of
+// concurrent revocations.
 func (s *Server) expireLeases(ctx context.Context, slots *semaphore.Weighted) {
 	due := s.timers.due()
 	if len(due) == 0 {

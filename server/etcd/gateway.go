@@ -29,8 +29,9 @@ import (
 	"github.com/doozer-store/doozer/server/quota"
 )
 
-// routes has the paths below /v3/ of each method. A path that ends in a slash also stands
-// for its siblings, which are refused in the same way.
+// routes has the paths below /v3/ of each method. A path that ends in a slash stands for all paths
+// below it. The port supports none of their methods, so they share the error of the one that is
+// listed.
 var routes = map[string][]string{
 	"Range":           {"kv/range"},
 	"Put":             {"kv/put"},
@@ -195,7 +196,7 @@ func (gc *gatewayCall) unary(handler grpc.MethodHandler) {
 		gc.fail(noEnvelope, err)
 		return
 	}
-	_ = gc.write(noEnvelope, res) // the client is gone
+	_ = gc.write(noEnvelope, res) // fails if the client is gone
 }
 
 func (gc *gatewayCall) stream(handler grpc.StreamHandler) {
@@ -301,5 +302,6 @@ func (gc *gatewayCall) fail(e envelope, err error) {
 		"http_status": http.StatusText(httpCode),
 	})
 	gc.sent = true
-	_, _ = gc.client.Write(slices.Concat([]byte(e.before), b, []byte(e.after))) // the client is gone
+	// This fails if the client is gone, and then there is nobody to tell.
+	_, _ = gc.client.Write(slices.Concat([]byte(e.before), b, []byte(e.after)))
 }

@@ -56,8 +56,9 @@ func (s *Server) checkLive(ctx context.Context) error {
 	return nil
 }
 
-// checkState checks that the node can read its state, even an empty one. Otherwise a liveness
-// probe would end each node that joins.
+// checkState checks that the node can read its state. An empty state passes too: a node that joins
+// has no data yet, and would be killed if its liveness probe, such as /health?serializable=true,
+// failed.
 func (s *Server) checkState(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

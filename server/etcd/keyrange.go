@@ -21,7 +21,8 @@ func (r keyRange) has(key []byte) bool {
 	return bytes.Compare(key, r.key) >= 0 && (r.unlimited() || bytes.Compare(key, r.end) < 0)
 }
 
-// hasPlain reports whether path belongs to a key of r that needs no decoding. r must not be single.
+// hasPlain reports whether path belongs to a key of r that needs no decoding, because it appears in
+// the path as it is; see etcdfile.PlainKey. r must not be single.
 func (r keyRange) hasPlain(path string) bool {
 	key := etcdfile.PlainKey(path)
 	return key != "" && key >= string(r.key) && (r.unlimited() || key < string(r.end))
@@ -115,8 +116,8 @@ func (r keyRange) split(prefix []byte) (inside []string, across [][]byte) {
 	return slices.Compact(inside), across
 }
 
-// stemOutside returns a short stem of key, which is outside r, that no key of r has. It returns ""
-// if no such stem exists. r must not be single.
+// stemOutside takes a key outside r. It returns a short stem, or beginning, of that key's path with
+// which the path of no key of r begins. It returns "" if no such stem exists. r must not be single.
 func (r keyRange) stemOutside(key []byte) string {
 	bound := r.end
 	if bytes.Compare(key, r.key) < 0 {

@@ -46,7 +46,8 @@ func (s *Server) RangeStream(r *pb.RangeRequest, out pb.KV_RangeStreamServer) er
 	return send(res)
 }
 
-// partsInFirstMessage returns how many of the parts fit into one message, but at least one.
+// partsInFirstMessage returns how many of the parts fit into one message, but at least one. The
+// parts are the keys or events of a response that is split into several messages.
 func partsInFirstMessage[M proto.Message](parts []M) int {
 	size := 0
 	for i, m := range parts {

@@ -26,7 +26,7 @@ import (
 // lease is the contents of a lease's file.
 type lease struct {
 	ttl   int64  // in seconds
-	owner string // the identity that granted it; "" in a cluster without keys
+	owner string // the identity that granted it; "" in a cluster without access keys
 }
 
 func (l lease) encode() []byte { return bytes.TrimSpace(fmt.Appendf(nil, "%d %s", l.ttl, l.owner)) }

@@ -94,7 +94,8 @@ const (
 	// leaderlessAfter is the number of election timeouts without a leader after which a node
 	// that has just started serves its old data. A leader that runs is heard sooner.
 	leaderlessAfter = 2
-	// probeEvery is the interval at which the server revokes expired leases.
+	// probeEvery is the interval at which the server revokes expired leases. It is also the pause
+	// in its other loops that poll or retry, such as the wait for the port to open.
 	probeEvery = 250 * time.Millisecond
 	// advanceEvery is the interval at which a quiet watch records that it has missed nothing.
 	advanceEvery = time.Second
@@ -127,8 +128,8 @@ func newIdentityUsage(limit int) identityUsage {
 	return identityUsage{limit: limit, of: map[string]int{}}
 }
 
-// hasRoom reports whether identity may use one more. Callers without an identity have
-// no share of their own.
+// hasRoom reports whether identity may use one more. An identity may use half of the limit. Callers
+// without an identity are bound only by the total.
 func (u *identityUsage) hasRoom(identity string) bool {
 	return u.total < u.limit && (identity == "" || u.of[identity] < u.limit/2)
 }

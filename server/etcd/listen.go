@@ -16,9 +16,9 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
-// Clients of etcd expect gRPC and JSON on one port. The first bytes of a connection show
-// whether it has TLS, and the first bytes after that whether it has HTTP/2. That is gRPC:
-// in a handshake, clients that know HTTP/1.1 are told to use it.
+// Clients of etcd expect gRPC and JSON on one port. The first bytes of a connection show whether it
+// has TLS, and the first bytes after that whether it has HTTP/2. HTTP/2 means gRPC, because the TLS
+// handshake chooses HTTP/1.1 for each client that offers it, as clients of JSON do.
 const (
 	tlsHandshake = "\x16"
 	http2Preface = "PRI"

@@ -11,8 +11,9 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
-// followNode updates the term at every probeEvery, until ctx is done. If the node
-// has had a confirmation meanwhile, it also revokes the leases that have expired.
+// followNode updates the term at every probeEvery, until ctx is done. If a majority has confirmed
+// meanwhile that the node is up to date (see package freshness), it also revokes the leases that
+// have expired.
 func (s *Server) followNode(ctx context.Context) {
 	revocations := semaphore.NewWeighted(maxParallel)
 	confirmed := s.cfg.Fresh.ConfirmedAt()
@@ -25,7 +26,9 @@ func (s *Server) followNode(ctx context.Context) {
 			confirmed = newest
 			s.expireLeases(ctx, revocations)
 		}
-		if s.timers.hasAny() { // the pause of an idle node would look like an outage
+		// An idle node seldom asks for a confirmation. To the timers, the time between two of them
+		// would look like an outage.
+		if s.timers.hasAny() {
 			s.cfg.Fresh.ConfirmSoon()
 		}
 	}

@@ -102,7 +102,8 @@ type rangePage struct {
 	count int64
 	kvs   []*mvccpb.KeyValue
 
-	// Only the first keep keys in this direction matter. No key beyond cutoff is among them.
+	// keep is the number of keys that matter: the first ones in this direction. No key beyond
+	// cutoff is among them.
 	keep      int
 	direction direction
 	cutoff    []byte // nil until there are enough keys

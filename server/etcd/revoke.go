@@ -31,7 +31,7 @@ func (s *Server) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb
 	return &pb.LeaseRevokeResponse{Header: s.header(rev)}, nil
 }
 
-// leaseEnd returns the origin of the changes with which this node ends a lease.
+// leaseEnd returns the attribution of the changes with which this node ends a lease.
 func (s *Server) leaseEnd(id int64, how string) attribution {
 	return attribution{author: s.author(), message: etcdfile.LeaseEnd + etcdfile.LeaseName(id) + " " + how}
 }

@@ -41,7 +41,8 @@ import (
 // Config configures a Server. Only TLS is optional.
 type Config struct {
 	Listener net.Listener
-	// Surplus is called when a connection is closed because the port has limit others.
+	// Surplus is called when a connection is closed because the port has too many. limit is their
+	// maximum number.
 	Surplus func(limit int)
 	// TLS configures the connections that begin with a handshake.
 	TLS *tls.Config

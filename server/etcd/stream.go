@@ -50,13 +50,15 @@ func (st *stream[Res]) sendWith(res *Res, grant *quota.Grant) {
 	grant.Release()
 }
 
-// serveBidi runs serve for a call, and sends its responses. requests is closed when the client
-// has no more of them, or the call ends. serveBidi returns when serve does, or when the call
-// fails. A blocked Recv returns only after that, so it is Stop that waits for the goroutines.
-// When the server stops, serve has the time grace for its last responses.
+// serveBidi runs serve for a call, and sends its responses. requests is closed when the client has
+// no more of them, or the call ends. serveBidi returns when serve does, or when the call fails. It
+// can't wait for its goroutines, because a blocked Recv returns only after the handler has.
+// Server.Stop waits for them. When the server stops, serve has the time grace for its last
+// responses.
 func serveBidi[Req, Res any](s *Server, call grpc.BidiStreamingServer[Req, Res], grace time.Duration, serve func(*stream[Res], <-chan *Req)) error {
 	st := &stream[Res]{out: make(chan queuedResponse[Res])}
-	st.ctx, st.fail = context.WithCancelCause(quota.WithReservation(call.Context(), nil)) // it belongs to this goroutine
+	// Hide the call's reservation of memory from serve: only this goroutine may use it.
+	st.ctx, st.fail = context.WithCancelCause(quota.WithReservation(call.Context(), nil))
 	defer st.fail(nil)
 	requests := make(chan *Req)
 	s.wg.Go(func() {

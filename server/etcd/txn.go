@@ -32,7 +32,9 @@ func (s *Server) executeTxn(ctx context.Context, r *pb.TxnRequest, streamed bool
 		ctx, cancel = context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 	}
-	if quota.ReservationOf(ctx) == nil { // the response is not for a client
+	// Without a reservation, the response is for the server itself, as in Campaign and Observe. Its
+	// memory counts until executeTxn returns.
+	if quota.ReservationOf(ctx) == nil {
 		room := s.admission.NewReservation(ctx)
 		defer room.Release()
 		ctx = quota.WithReservation(ctx, room)

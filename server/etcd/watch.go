@@ -136,8 +136,8 @@ func (ws *watchStream) notifyIdle() {
 // prepareResume reports the progress of the watches that could not resume at another node.
 //
 // A client resumes a watch after the last rev that it received. The history may have dropped that
-// rev, although no key of the watch has changed. That happens only to a missing key
-// or a part of a name, in a directory where other keys come and go.
+// rev, although no key of the watch has changed. That happens only to a watch of a missing key, or
+// of a part of a name such as the prefix /jobs/ab, in a directory where other keys come and go.
 //
 // No other watch gets a response that it has not asked for: some clients crash if one has no events.
 func (ws *watchStream) prepareResume() {
@@ -212,8 +212,9 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) {
 	})
 }
 
-// subscribe counts w, and starts to queue its changes. It drops the parts of w's request that
-// can be large, and don't matter: no key is as long as a path.
+// subscribe counts w, and starts to queue its changes. It drops the parts of w's request that can
+// be large, and don't matter: no key has store.MaxPath bytes, so the bounds of the range are cut
+// there.
 func (ws *watchStream) subscribe(w *watch, permit access.Permit) (err error) {
 	w.keys.key = bytes.Clone(w.keys.key[:min(len(w.keys.key), store.MaxPath)])
 	w.keys.end = bytes.Clone(w.keys.end[:min(len(w.keys.end), store.MaxPath)])

@@ -52,7 +52,8 @@ func (a *applier) isKeyFile(f client.File) bool {
 	return keys.HasSecret(f.Value)
 }
 
-// ownKey returns the text of the caller's key, which may be from another issuer, or nil.
+// ownKey returns the text of the caller's access key, or nil. That key may have been issued by
+// something other than doozer, and isKeyFile would then miss it.
 func (a *applier) ownKey() []byte {
 	name := a.URI
 	if query, ok := strings.CutPrefix(name, "doozer:?"); ok {
@@ -80,7 +81,9 @@ func readRegularFile(name string) []byte {
 }
 
 // checkExclude returns an error if pattern can only be a local path, as in "apply settings /app
-// --exclude settings/secrets". As a glob, that needs a directory /app/settings.
+// --exclude settings/secrets". Globs begin inside DIR, so that one stands for
+// /app/settings/secrets. It counts as a mistake unless /app/settings exists in the store or among
+// the local files.
 func (a *applier) checkExclude(ctx context.Context, pattern string) error {
 	local, errLocal := filepath.Abs(a.local)
 	named, errNamed := filepath.Abs(pattern)
@@ -96,7 +99,7 @@ func (a *applier) checkExclude(ctx context.Context, pattern string) error {
 		return nil
 	}
 	if _, err := a.db.Stat(ctx, needed); !errors.Is(err, client.ErrNotExist) {
-		return nil // the plan reports an outage
+		return nil // it exists, or the store has failed, which applier.plan will report
 	}
 	return cli.Usagef("--exclude '%s' would protect nothing, because globs begin inside %s: write './%s'", pattern, a.local, rest)
 }
@@ -140,10 +143,11 @@ func (a *applier) checkText(step tree.Step) error {
 }
 
 // checkKeyDeletions returns an error if plan deletes an etcd key because the local names lack its
-// encoding. That is so if there is a file with the key's plain name, or no file of any key.
+// encoding: the file of the etcd key /a is /etcd/a=, not /etcd/a. That is so if there is a local
+// file with the key's plain name, or none with the encoded name of any key.
 func (a *applier) checkKeyDeletions(plan tree.Plan) error {
 	hasKeys := false
-	plain := map[string]string{} // by the file of the key
+	plain := map[string]string{} // wanted paths that lack the encoding, by their encoded form
 	for _, f := range a.want {
 		if etcdfile.Key(f.Path) != nil {
 			hasKeys = true
