@@ -12,7 +12,8 @@ import (
 // Await describes what Client.Await waits for: no file that matches Glob has a rev
 // lower than Before.
 type Await struct {
-	Glob   string
+	Glob string
+	// Before is a rev. Only files with a lower rev are waited for.
 	Before int64
 	// If lists conditions that must hold during the whole wait.
 	If []Cond
@@ -93,6 +94,7 @@ func (c *Client) await(ctx context.Context, a *Await, wait time.Duration) (Await
 	k.SetDeadline(ctx, time.Now(), c.cfg.timeout+wait)
 	req := &doozerpb.AwaitRequest{Glob: a.Glob, Before: a.Before, Known: a.Known, WaitMs: uint32(wait.Milliseconds()), Conditions: conds}
 	if a.AtMost > 0 {
+		// Few replaces Before, so that a node that doesn't know Few rejects the request.
 		req.Before = 0
 		req.Few = &doozerpb.AwaitRequest_Few{Before: a.Before, AtMost: uint64(a.AtMost)}
 	}
@@ -109,8 +111,8 @@ func (c *Client) await(ctx context.Context, a *Await, wait time.Duration) (Await
 }
 
 // reserveAwait acquires one of the maxAwaits tokens. It returns false if none is free. An Await
-// with AtMost may take only half of them. Its callers wait for a semaphore, and can use a watch
-// instead.
+// with AtMost may take only half of them. Such Awaits come from the waiters of a semaphore in the
+// store, which can use a watch instead.
 func (c *Client) reserveAwait(a *Await) bool {
 	if a.AtMost > 0 && len(c.awaits) >= maxAwaits/2 {
 		return false

@@ -56,9 +56,9 @@
 //
 // # Choosing a node
 //
-// The client starts with the addresses of its target, in random order. It reads the
-// addresses of all members from /ctl/node at the start and every 30 seconds, so it
-// keeps working after all nodes of the target have been replaced.
+// The target is the string that was passed to Open. The client starts with the target's addresses,
+// in random order. It reads the addresses of all members from /ctl/node at the start and every 30
+// seconds, so it keeps working after all nodes of the target have been replaced.
 //
 // A client with few calls has one connection, to the first node that responded. That node
 // forwards writes, and has the leader confirm linearizable reads. These calls move to
@@ -74,9 +74,9 @@
 // node of the target. After a minute without such a reason, the calls return to the node
 // of the watches, and the second connection closes.
 //
-// The option Served reports which node replied and how current its state is. With the
-// parameter stay of Open, the client never moves to the leader, so that standbys can
-// carry the connections of many programs.
+// The option Served reports which node replied and how current its state is. With the parameter
+// stay of Open, the client never moves to the leader, so that standbys (members without a vote, see
+// RoleLearner) can carry the connections of many programs.
 //
 // The client talks to one cluster only, the cluster of its target. It determines
 // that cluster before the first call and rejects nodes of any other cluster, whatever
@@ -84,10 +84,10 @@
 //
 // # When a node fails
 //
-// The client leaves a node at once if its connection fails. It also leaves a node that
-// is silent. A response is due at once, or after a transaction's MaxDelay. A progress
-// mark of a watch is due after two intervals, usually 2 seconds. When a message is
-// overdue by
+// The client leaves a node at once if its connection fails. It also leaves a node that is silent. A
+// response is due at once, or after a transaction's MaxDelay. A watch gets progress marks at
+// regular intervals: messages that say up to which rev it has received all changes. Such a mark is
+// due after two intervals, usually 2 seconds. When a message is overdue by
 //
 //   - 0.4 seconds, the client pings the node, and any response restarts the time;
 //   - 0.8 seconds, it moves the calls and watches to another node, once one responds;

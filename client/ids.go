@@ -34,10 +34,11 @@ type registeredID struct {
 // idAllocator assigns ids to writes. It registers a client id before the first write, and
 // another one whenever the cluster has forgotten the current one.
 //
-// The store applies a write only if seq < ack+window, and it forgets the results
-// below ack. So the allocator assigns numbers only within the window above the lowest number
-// in use. A number is released only when the write's caller has the result, or when
-// the write will not be sent again.
+// Each write carries its sequence number seq, and as ack the lowest number in use
+// (registeredID.low). The store applies a write only if seq < ack+window, and it forgets the
+// results below ack. So the allocator assigns numbers only within the window above the lowest
+// number in use. A number is released only when the write's caller has the result, or when the
+// write will not be sent again.
 type idAllocator struct {
 	mu sync.Mutex
 	// current is the client id for the next write, or nil.

@@ -139,9 +139,10 @@ func (c *Client) readStream(ctx context.Context, rpc doozerpb.DoozerClient, p *l
 
 // deliver yields the events of one message, and reports whether more may follow.
 //
-// A message ends between two revs, so the next stream starts after its last rev. That
-// stream has no limit, because a limit selects the first event. It may also have newer
-// events, so deliver enforces their total number.
+// A message ends between two revs, so the next stream starts after its last rev. The request for
+// that stream has no Limit: a node uses Limit to start n events before the end, and the start is
+// now given. That stream may also have events that are newer than the first request, so deliver
+// enforces their total number.
 func (p *logPosition) deliver(events []*doozerpb.Event, yield func(Event, error) bool) (more bool) {
 	for _, e := range events {
 		p.req.From = e.GetRev() + 1

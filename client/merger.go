@@ -244,10 +244,10 @@ func (m *eventMerger) resync(mode snapshotMode) {
 	m.snapshotNumber++
 }
 
-// abort prepares for another stream. An incomplete snapshot starts over, and is
-// then compared with the part that was already delivered. If mode is not
-// noSnapshot, the next stream starts with a snapshot that is delivered in that
-// mode.
+// abort is called when a stream has ended, and prepares for the next one. Queued events remain. An
+// incomplete snapshot starts over, and is then compared with the part that was already delivered.
+// If the argument mode is not noSnapshot, the next stream starts with a snapshot that is delivered
+// in that mode.
 func (m *eventMerger) abort(mode snapshotMode) {
 	switch {
 	case mode != noSnapshot:

@@ -9,7 +9,8 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// Gap is a file or directory that can't be read as far back as a call has asked.
+// Gap is a file or directory that can't be read as far back as a call has asked. It is not the same
+// as the gap of a Watch, which is a range of missed changes.
 type Gap struct {
 	Path string
 	// Dir means that files at any depth below Path were deleted, and the history no longer has
@@ -44,6 +45,8 @@ func (c *Client) Gaps(ctx context.Context, glob string, opts ...ReadOption) ([]G
 func (c *Client) RevAt(ctx context.Context, glob string, t time.Time, opts ...ReadOption) (int64, error) {
 	const beforeAll, afterAll = 1, 1 << 62 // nanoseconds
 	since1970 := t.Sub(time.Unix(0, 0))    // unlike UnixNano, it doesn't overflow
+	// A request with a Time must have the Rev -1. gaps replaces it with the rev that the node
+	// chose.
 	req := &doozerpb.ListRequest{Glob: glob, Rev: -1, Time: int64(min(max(since1970, beforeAll), afterAll))}
 	gaps, err := c.gaps(ctx, req, ReadConfigOf(opts...))
 	if err != nil {

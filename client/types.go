@@ -94,10 +94,11 @@ type Rights struct {
 type Header struct {
 	// Node is the id of the node.
 	Node uint64
-	// Rev is the node's applied rev when it replied. The result of a Local read is out of
-	// date by at most Age plus the duration of the call. For other calls, Age is at least
-	// the time for which the node has lacked a majority.
+	// Rev is the node's applied rev when it replied.
 	Rev int64
+	// Age shows how current the node's state is. The result of a Local read is out of date by at
+	// most Age plus the duration of the call. For other calls, Age is at least the time for which
+	// the node has lacked a majority.
 	Age time.Duration
 	// Leader is the id of the leader that the node knows, or 0.
 	Leader uint64
@@ -124,8 +125,8 @@ type Member struct {
 	Addr     string
 	PeerAddr string
 	Voter    bool
-	// Match is the highest log index known to be stored on the member. Only the
-	// leader knows it. It is 0 in the status of other nodes.
+	// Match is the highest log index known to be stored on the member. Only the leader knows it. It
+	// is 0 in the status of other nodes, unless they have asked the leader; see Client.Status.
 	Match uint64
 	// Connected reports whether the responding node is connected to the member, and
 	// Relayed that it reaches the member only through other nodes.
@@ -215,9 +216,9 @@ const (
 	CondDirUnchanged
 )
 
-// Cond is a condition on a file, for use in a transaction. Create it with Missing,
-// Exists or Unchanged. A Cond with a Rev but no Kind, or with an unknown Kind, is
-// rejected with ErrBadRequest.
+// Cond is a condition on a file, for use in a transaction. Create it with Missing, Exists,
+// Unchanged or DirUnchanged. A Cond with a Rev but no Kind, or with an unknown Kind, is rejected
+// with ErrBadRequest.
 type Cond struct {
 	Path string
 	Kind CondKind

@@ -91,7 +91,8 @@ func readAll(ctx context.Context, src Source, glob string) (viewUpdate, error) {
 	return u, nil
 }
 
-// refuseDir fails if glob is the path of a directory, which matches no file. u has its files.
+// refuseDir fails if glob is the path of a directory, which matches no file. u has the files that
+// match glob.
 func refuseDir(ctx context.Context, src Source, glob string, u viewUpdate) error {
 	if len(u.Events) > 0 || strings.ContainsAny(glob, "*?") {
 		return nil

@@ -34,7 +34,8 @@ type watchSet struct {
 	cancel context.CancelFunc
 	// soleWatch is the single watch of the set. It is nil if the set is shared.
 	soleWatch *watchQueue
-	// monitored is the stream at the monitor of conn.
+	// monitored is this stream's entry in the pipe.SilenceMonitor of conn, which notices when a
+	// message from the node is overdue.
 	monitored *pipe.MonitoredStream
 
 	mu       sync.Mutex

@@ -11,10 +11,12 @@ import "time"
 // less. PostgreSQL's commit_delay and commit_siblings do the same, but have to be
 // configured.
 
-// A leader proposes the next entry in one of three cases: the queue has as many
-// commands as the last entry, or up to 1/batchDivisor fewer; nothing arrived for
-// 1/batchDivisor of the last commit latency; or batchWaitCommits times that latency
-// has passed since the commit.
+// A leader proposes the next entry in one of three cases:
+//
+//   - The queue has nearly as many commands as the last entry. Up to 1/batchDivisor of that number
+//     may be missing.
+//   - Nothing arrived for 1/batchDivisor of the last commit latency.
+//   - batchWaitCommits times that latency has passed since the commit.
 const (
 	batchDivisor     = 8
 	batchWaitCommits = 8

@@ -32,8 +32,9 @@ const slowestVote = 30 * time.Second
 // A candidate with a fast disk can't know that it needs a slow one. If a vote arrives after it has
 // given up, it waits longer in its next campaigns: by twice the time that this vote took.
 //
-// The successor of a transfer can't afford to learn that way, because the old leader may win the
-// next campaign. So it waits longer at once: by twice the time that the last commit took.
+// A node to which leadership is being transferred can't afford to give up once and learn from a
+// late vote, because the old leader may win the next campaign. So it waits longer at once: by twice
+// the time that the last commit took.
 //
 // A voter waits until its candidate campaigns again or disconnects.
 //
@@ -103,6 +104,8 @@ func (h *campaignHold) tick(c *core) {
 	}
 }
 
+// isActive reports whether the hold has begun and not yet run out. syncTime counts twice: once for
+// this node's own sync, and once in wait, as an estimate for the syncs of the others.
 func (h *campaignHold) isActive(c *core) bool {
 	if h.began.IsZero() {
 		return false
@@ -220,7 +223,7 @@ func (t *commitTimer) recordCommit(now time.Time, index uint64) {
 // cross. Each grants the other's request, and both would become candidates. That is
 // likely if messages or syncs take longer than campaignStep.
 //
-// The node with the higher id yields: it ignores its own pre-votes for an election
+// The node with the higher id yields: it ignores the pre-votes that others grant it for an election
 // timeout. It does so only once in a term, since its rival may be unable to win.
 //
 // A voter with a slow disk grants both pre-votes much later, and at the same moment. So after a

@@ -73,8 +73,8 @@ type Hooks struct {
 	// Damage is called whenever applied entries can't be read for a follower. The
 	// follower may have to wait for Node.Repair.
 	Damage func(error)
-	// LowOnSpace reports whether a checkpoint might fill the disk. The node then makes
-	// none just because it is quiet.
+	// LowOnSpace reports whether a checkpoint might fill the disk. The node then omits the extra
+	// checkpoint that follows a period with few writes (quiet.go). It still makes all others.
 	LowOnSpace func() bool
 }
 

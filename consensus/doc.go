@@ -10,8 +10,10 @@
 // the state machine's copy on the node's own disk, which lets the log be compacted. A snapshot is
 // such a copy on its way to a follower that is far behind.
 //
-// The core changes some of raft's messages, and raft would be unsafe here without holdVotes and
-// dropStaleAcks. UPGRADING-RAFT.md lists all changes and assumptions.
+// In these comments, "raft" is the library go.etcd.io/raft. The core changes some of its messages,
+// and raft would be unsafe here without two of these changes: holdVotes delays vote requests until
+// their term is on disk, and dropStaleAcks removes acknowledgements of entries that may never have
+// reached the disk. UPGRADING-RAFT.md lists all changes and assumptions.
 //
 // # Goroutines
 //
@@ -66,9 +68,9 @@
 //
 // # Failure of the leader
 //
-// PreVote and CheckQuorum are on. If the connection to the leader breaks and the
-// leader's address refuses a new one, the leader's process is dead. The node then
-// forgets the leader and campaigns after a few milliseconds, depending on its rank.
+// PreVote and CheckQuorum are on. If the connection to the leader breaks and the leader's address
+// refuses a new one, the leader's process is dead. The node then forgets the leader and campaigns
+// after a few milliseconds. The remaining voters take turns, the lowest id first.
 //
 // A slow disk is no failure. A leader transfers leadership only if the followers commit
 // much faster than it writes (slowdisk.go). A node that has voted waits for the result,

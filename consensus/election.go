@@ -30,7 +30,8 @@ type earlyCampaign struct {
 	next time.Time
 	// tries is the number of campaigns left.
 	tries int
-	// rounds counts the calls of startIfDue since this node last started a campaign.
+	// rounds counts the tries that startIfDue has used up since it last started a campaign. A try
+	// starts none while this node is a candidate that still waits for votes.
 	rounds int
 	// hadLeader is set once a leader was known, which ends the startup.
 	hadLeader bool

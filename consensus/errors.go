@@ -11,8 +11,8 @@ var (
 	// ErrTooLarge is returned for a command larger than Limits.CommandBytes.
 	// Nothing was done.
 	ErrTooLarge = errors.New("command is too large")
-	// ErrDeadline is returned when the deadline passed before a command could be
-	// submitted to a leader, or before a majority confirmed a read. Nothing was
+	// ErrDeadline is returned when the deadline passed before a command could be submitted to a
+	// leader, or before a majority confirmed a read and this node applied its index. Nothing was
 	// done.
 	ErrDeadline = errors.New("no majority of the cluster responded in time")
 	// ErrUnknown is returned when a command was submitted to a leader and the node

@@ -77,9 +77,9 @@ func (c *core) bytesInFlight() int {
 	return 0
 }
 
-// releaseLarge reports whether it is the turn of the next large command. If so, the queued
-// commands must be submitted without delay. Once the queue is empty, releaseLarge adds the
-// large command to it.
+// releaseLarge moves the first item of c.large to c.queue or c.forwardedGroups, if the window has
+// room and both of them are empty. It reports whether the window has room for a waiting item, moved
+// or not. If so, the commands in those two must be submitted without delay.
 func (c *core) releaseLarge() bool {
 	if len(c.large) == 0 || c.gathering {
 		return false

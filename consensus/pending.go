@@ -38,7 +38,8 @@ type Proposal struct {
 // yet. The core adds them, and the applier removes them when it reaches their command. The mutex is
 // held for whole batches, but never during a callback.
 type proposalTable struct {
-	// commit is raft's commit index. It is atomic because Status reads it too.
+	// commit is raft's commit index, whether or not any proposal is pending. It is atomic because
+	// Status reads it too.
 	commit atomic.Uint64
 
 	mu     sync.Mutex

@@ -49,7 +49,8 @@ func (n *Node) rewrite(ctx context.Context, capture func(Meta) func() error) (Me
 		m.ConfState = n.storage.confState()
 		captured <- checkpointJob{meta: m, commit: capture(m)}
 	}})
-	// A capture must be written, so only the end of the node ends this wait.
+	// Once the applier has called capture, the function that it returned must run. So this wait
+	// ignores ctx, and ends early only if the node stops or fails.
 	j, err := receiveOrStop(context.WithoutCancel(ctx), n, captured)
 	if err == nil {
 		err = j.commit()

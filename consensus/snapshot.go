@@ -139,8 +139,8 @@ type checkpointer struct {
 
 type checkpointJob struct {
 	meta      Meta
-	commit    func() error
-	requested bool // by request, not because of checkpointer.bytes
+	commit    func() error // makes the checkpoint durable; no commit of raft
+	requested bool         // by request, not because of checkpointer.bytes
 }
 
 func newCheckpointer(n *Node) *checkpointer {
@@ -254,9 +254,9 @@ func (k *checkpointer) step(j checkpointJob) bool {
 	return true
 }
 
-// commit makes a checkpoint durable, and lets the log drop the entries that the
-// previous regular checkpoint contains. Later entries remain for followers that lag
-// a little, and earlier ones for followers that load a snapshot.
+// commit has nothing to do with raft's commits. It makes a checkpoint durable, and lets the log
+// drop the entries that the previous regular checkpoint contains. Later entries remain for
+// followers that lag a little, and earlier ones for followers that load a snapshot.
 func (k *checkpointer) commit(j checkpointJob) bool {
 	begin := time.Now()
 	err := j.commit()
@@ -271,13 +271,17 @@ func (k *checkpointer) commit(j checkpointJob) bool {
 		k.n.fail(fmt.Errorf("the state can't be written: %w", err))
 		return false
 	}
-	// After this, damage in the last entry is like any other that the checkpoint covers.
+	// A Log may have the method Seal, which appends a batch without entries. Damage in the last
+	// batch of a log can't be repaired. After Seal, the last entry is no longer in that batch, so
+	// its damage is like any other that the checkpoint covers.
 	if log, ok := k.n.cfg.Log.(interface{ Seal() error }); ok {
 		if err := log.Seal(); err != nil {
 			k.n.fail(fmt.Errorf("the log can't be written: %w", err))
 			return false
 		}
 	}
+	// newest is the checkpoint that was recorded before this call. It is ahead of j only if a
+	// snapshot was installed meanwhile.
 	newest := k.n.storage.recordCheckpoint(j.meta)
 	if j.requested {
 		return true

@@ -8,13 +8,14 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Stepper is a Node without goroutines. Instead, its driver calls their steps from
-// a single goroutine, one at a time and in any order. The goroutines of a Node call
-// the same functions, so a simulation tests the real code and not a copy. Node's
-// other methods, such as Propose, ReadIndex and Receive, work as usual. Any step
-// may make the node fail: see Node.Done. Change, CheckpointNow,
-// TransferLeadership and Node.Stop wait for goroutines and can't be used: see
-// Change, Transfer and Stop.
+// Stepper is a Node without goroutines. Instead, its driver calls their steps from a single
+// goroutine, one at a time and in any order. The goroutines of a Node call the same functions, so a
+// simulation tests the real code and not a copy. Node's other methods, such as Propose, ReadIndex
+// and Receive, work as usual. Any step may make the node fail: see Node.Done.
+//
+// CheckpointNow, Repair, TransferLeadership and Node.Stop wait for goroutines and can't be used.
+// For the last two, use Transfer and Stepper.Stop. Change and Transfer work, because they run Loop
+// themselves.
 type Stepper struct {
 	*Node
 	writer  writer

@@ -17,7 +17,9 @@ import (
 // information, since raft does not check them. A message must have the form that
 // its type requires, and must fit this node's log. Owned by the core.
 type peerChecks struct {
-	// readPosition is the highest read position in the heartbeats of term.
+	// readPosition is the highest read position in the heartbeats of term. A read position is the
+	// number that raft puts into the Context of a heartbeat to confirm reads, and that the response
+	// repeats. It is no log index, and maxPosition doesn't apply to it.
 	term, readPosition uint64
 }
 

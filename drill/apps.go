@@ -32,6 +32,8 @@ type sampleApp struct {
 }
 
 const (
+	// appDir is the directory for the files of the sample apps. The word "told", here and in the
+	// names of their locks and services, is only a name.
 	appDir = "/told"
 	// appTTL is the TTL of the sessions. Entries of a dead program remain that
 	// long.

@@ -20,6 +20,7 @@ func restoreFromArchive(env *runEnv) {
 	var moments []timedRev // in order of time
 	mark := func() { moments = append(moments, env.timedRev()) }
 	mark()
+	// first, second and last each stop their archiver when they are called.
 	first := env.startArchiver(dir)
 	env.awaitArchive(dir)
 	mark()

@@ -29,6 +29,7 @@ var needsStrace = sync.OnceValue(func() string {
 
 // badDisk is a fault of a system call that writes to the disk.
 type badDisk struct {
+	// kind is the Fault.Kind in the report. fault is the fault to inject, in the syntax of strace.
 	kind, fault string
 	file        string // name in the data directory; empty means all files
 	// exitMessage matches the node's output when the fault makes it exit. It is
@@ -98,7 +99,8 @@ func slowSyncsSlightly(w selector) step {
 	}
 }
 
-// slowSyncs delays every sync of nodes that must keep working.
+// slowSyncs delays every sync of the selected nodes. Unlike with stallSyncs, they must keep
+// working, so it clears the marks of nodes that are down, which inject has set.
 func slowSyncs(w selector, by time.Duration) step {
 	disk := badDisk{
 		kind:        "slow fsync",

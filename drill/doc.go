@@ -11,15 +11,20 @@
 // check). The result is a [Report], which has a [Run] for each drill. A failed run keeps its
 // directory, with the logs and data of the nodes, and with all operations in history.txt.
 //
+// The history of a node is the recent changes that it keeps. The history of the load
+// (check.History) is the record of all calls, and its clock gives their times. A timeline is the
+// life of a store from one restore to the next. A standby is a member without a vote, which can
+// replace a voter.
+//
 // # Load
 //
-// 8 callers, each with its own client, work on 10 files. They set and
-// delete files with and without conditions, run transactions, read with
-// linearizable and local gets, and list files at current, past and future revs. In
-// addition, each node has a reader that never uses another node. 3 more callers
-// rewrite sessions, for which nodes keep no history. Some of these rewrites may wait
-// for other writes, as heartbeats do. Some calls have such short timeouts that they
-// expire during an outage. This produces unknown outcomes.
+// 8 callers, each with its own client, work on 10 files. They set and delete files with and without
+// conditions, run transactions, read with linearizable and local gets, and list files at current,
+// past and future revs. In addition, each node has a reader that never uses another node. 3 more
+// callers rewrite sessions. These are the files by which clients show that they are alive, and
+// nodes keep no history for them. Some of these rewrites may wait for other writes, as heartbeats
+// do. Some calls have such short timeouts that they expire during an outage. This produces unknown
+// outcomes.
 //
 // 8 watchers use one node after another, through the protocol or the
 // client library. Their watches begin with a snapshot, near the current rev, or
@@ -28,15 +33,15 @@
 //
 // # Checks
 //
-// An observer at each node watches all paths from the first rev on.
-// It does not use the links. The run merges the events of all observers into the
-// committed log, which is the reference for most checks:
+// An observer at each node watches all paths from the first rev on. It does not use the links. The
+// run merges the events of all observers into the committed log (check.ChangeLog). It lists the
+// changes of files, and is not Raft's log. It is the reference for most checks:
 //
 //   - one history: the observers agree, and no rev is missing or repeated. An
 //     observer that was disconnected may miss rewrites of sessions that its node
 //     has forgotten. These are taken from other observers or from the callers that
 //     wrote them.
-//   - linearizable: porcupine finds an order for each path without using the log.
+//   - linearizable: the library porcupine finds an order for each path without using the log.
 //     The check fails if that takes too long.
 //   - serializable: all operations on all paths are consistent with the order of
 //     the log and with real time.

@@ -18,8 +18,8 @@ import (
 // backup, runEnv.restoreNode records which changes were discarded, and the checks take that into
 // account (restorerecord.go).
 //
-// A row can also have requirements on the machine (needs), and change the settings
-// of the cluster (setUp).
+// A drill can also have requirements on the machine (needs), and change the settings of the cluster
+// (setUp).
 
 // table lists all drills, from simple to unusual. A drill injects faults under
 // load, holds them for a while, heals them, and then runs all checks.

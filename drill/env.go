@@ -23,7 +23,8 @@ type clusterSettings struct {
 	checkpointBytes int64 // bytes of log between checkpoints
 	replies         *replyDropper
 	args            []string // additional arguments of every node
-	// newer and older are Options.Binary and Options.Old. Nodes start with binary.
+	// newer is Options.Binary, and older is Options.Old. binary is the program with which nodes
+	// start: newer, except in the upgrade drill.
 	newer, older, binary string
 	// tmpfsNodes is the number of nodes whose data is on a small file system. They are
 	// the last nodes.
@@ -39,7 +40,7 @@ type runEnv struct {
 	seed     uint64
 	settings *clusterSettings
 	now      func() time.Duration // since the start of the report
-	hold     time.Duration
+	hold     time.Duration        // Options.Hold: the duration of faults
 	meter    *meter
 	load     *load
 	watchers *watcherPool

@@ -11,7 +11,7 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// swapSoon makes a standby replace a silent voter after a short time.
+// swapSoon makes a standby, a member without a vote, replace a silent voter after a short time.
 func swapSoon(s *clusterSettings) { s.args = []string{"--swap-after", "3s"} }
 
 // spareName is the name of an additional node that joins during a drill.

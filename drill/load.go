@@ -57,7 +57,7 @@ type load struct {
 	running   sync.WaitGroup
 	written   atomic.Int64 // successful writes
 	done      atomic.Int64 // successful operations
-	newestRev atomic.Int64 // the highest rev that a caller has seen
+	newestRev atomic.Int64 // the highest rev of a successful write
 	// faultTime is the time of the last change to the faults, in nanoseconds on the
 	// history's clock. writesSinceFault counts the successful writes that began after it.
 	faultTime        atomic.Int64
@@ -71,7 +71,7 @@ type caller struct {
 	id       int
 	c        *client.Client
 	r        *rand.Rand
-	n        int
+	n        int // number of calls so far
 	pause    time.Duration
 	readOnly bool             // only reads
 	session  bool             // mostly rewrites its session
@@ -205,8 +205,9 @@ func (l *load) pastRev(r *rand.Rand) int64 {
 	return max(1, top+10-r.Int64N(min(top, l.keptRevs)*pastHalves/2+20))
 }
 
-// pastHalves is the range of past revs, in halves of the history's length. The
-// range exceeds that length, because forgotten revs do not count toward the length.
+// pastHalves sets how far back reads and watches go, in halves of the history's length: 3 means one
+// and a half times that length. They go beyond the length, because the rewrites of sessions that
+// nodes have forgotten use up revs, but do not count toward it.
 const pastHalves = 3
 
 // chooseForSession returns the next operation of a session writer. Most of the time

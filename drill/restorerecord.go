@@ -34,8 +34,9 @@ type restoreRecord struct {
 // history contains it.
 const impossibleRev = math.MaxInt64 / 4
 
-// beforeRestore replaces a rev from before the restore, or the first rev of the
-// restored store. It is lower than the rev of any file.
+// beforeRestore replaces every rev from 1 to offset in a request to the restored store. These are
+// the revs of the old store, and offset itself, at which the restored store counts as empty.
+// beforeRestore is lower than the rev of any file.
 const beforeRestore = -1
 
 // isDiscarded reports whether the restore has discarded a rev of the old store.
@@ -65,8 +66,8 @@ func (r *restoreRecord) normalizeRequest(rev int64) int64 {
 	return r.normalize(rev)
 }
 
-// timelineOf returns the offset of the store that issued rev. The offset of the old
-// store is 0.
+// timelineOf identifies the store that issued rev: the old one, the restored one or a rival. It
+// returns that store's offset. The offset of the old store is 0.
 func (r *restoreRecord) timelineOf(rev int64) int64 {
 	offset := int64(0)
 	for _, o := range append([]int64{r.offset}, r.rivals...) {

@@ -27,8 +27,8 @@ const (
 	hangLimit = 60 * time.Second
 )
 
-// trial is the state of one run while it executes. An invalid trial is repeated. Only the run's
-// goroutine uses it.
+// trial is the working state of one attempt at a run, and Run is its result. An invalid trial is
+// repeated. Only the run's goroutine uses it.
 type trial struct {
 	*series
 	drill   Drill
@@ -165,8 +165,9 @@ func (t *trial) recover(env *runEnv) {
 	env.addCheck("no long pause", err, "writes paused for at most %v while a majority was connected", longest.Round(time.Millisecond))
 }
 
-// measure computes the outage, the recovery time and the latencies of a run. It
-// ignores the time after stopped, when the load was ending.
+// measure computes the outage, the recovery time and the latencies of a run. Healing began at
+// healing and ended at healed. measure ignores the time after stopped, when the load was ending.
+// All three are times on the load's clock.
 func (t *trial) measure(env *runEnv, healing, healed, stopped time.Duration) {
 	offset := t.run.Healed - healed // between the clocks of the report and the history
 	from := t.run.Injected - offset
@@ -265,7 +266,7 @@ func stateOf(c *testbed.Cluster, cl *client.Client, rev int64) (files, window []
 		files = append(files, testbed.FileOf(f))
 	}
 	window, err := historyOf(ctx, cl, rev)
-	for errors.Is(err, client.ErrTooLate) { // such a write has removed the oldest rev
+	for errors.Is(err, client.ErrTooLate) { // a write below /ctl has removed the oldest rev
 		window, err = historyOf(ctx, cl, rev)
 	}
 	if err != nil {

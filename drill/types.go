@@ -82,7 +82,7 @@ type Report struct {
 	Runs    []Run
 	Samples []Sample // of all runs, one per interval
 	Skipped []Skip   // drills that this machine can't run
-	Invalid []Skip   // attempts that proved nothing and were repeated
+	Invalid []Skip   // attempts that proved nothing; all but a drill's last were repeated
 	// Interrupted means that the series was canceled. The last drill may be incomplete
 	// and have no checks.
 	Interrupted bool

@@ -66,8 +66,9 @@ func (env *runEnv) replace(n *testbed.Node, bin, version string) {
 	env.waitRandom(200 * time.Millisecond)
 }
 
-// failures returns an error that lists the failed calls since the given time. It
-// ignores calls with a short timeout and calls of pinned readers.
+// failures returns an error that lists the failed calls since the given time. It ignores calls of
+// pinned readers, and calls that took from minExcused to maxExcused, since their short timeout has
+// probably expired.
 func (l *load) failures(since time.Duration) error {
 	var failed check.Problems
 	for _, op := range l.history.Ops() {

@@ -71,8 +71,8 @@ func (e *runData) runChecks() (checks []Check, holes []int64) {
 	return checks, nil
 }
 
-// heartbeats returns the session writes that succeeded, and the number of session
-// writes whose outcome is unknown.
+// heartbeats is about the heartbeats of sessions, not those of Raft. It returns the session writes
+// that succeeded, and the number of session writes whose outcome is unknown.
 func (e *runData) heartbeats() (written []check.Event, unsure int) {
 	for _, o := range e.ops {
 		switch {

@@ -30,8 +30,8 @@ const (
 	// maxOffset is the maximum distance between the newest rev and the start of
 	// most watches.
 	maxOffset = 100
-	// maxTurn bounds the duration of a watch before its watcher starts a new one at
-	// another node.
+	// maxTurn bounds a turn: the duration of a watch before its watcher starts a new one at another
+	// node.
 	maxTurn = 1500 * time.Millisecond
 	// finishLimit bounds the time in which a watch must deliver the remaining
 	// changes. Only a hang exceeds it.
@@ -52,7 +52,11 @@ type recording struct {
 	err           error  // why it ended, if that was not expected
 }
 
-// watcherPool runs watches that start at various revs, at one node after another.
+// watcherPool runs watches that start at various revs, at one node after another. Each watcher runs
+// one watch after another, and the time of one watch is a turn.
+//
+// The methods recordStream, recordLibrary, recordMirror and record each run one turn. They report
+// whether the watcher should take another.
 type watcherPool struct {
 	load    *load
 	c       *testbed.Cluster

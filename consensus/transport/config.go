@@ -56,7 +56,8 @@ type Config struct {
 	// it in PeerInfo.
 	ClientAddr string
 
-	// BootstrapID and Incarnation are sent in each Hello.
+	// BootstrapID is a hash of the names of the cluster's first members. Incarnation is the random
+	// id of this node's data directory. Both are sent in each Hello.
 	BootstrapID, Incarnation []byte
 	// ClusterID returns the cluster id for each Hello and Welcome, or nil while it
 	// is unknown. A nil function means that it is never known.
@@ -65,7 +66,7 @@ type Config struct {
 	// the cluster is restored. A peer of the same cluster with a lower epoch is
 	// refused permanently. 0 means unknown, and so does a nil function.
 	Epoch func() uint64
-	// Level is the newest level that the node supports, for each Hello.
+	// Level is the newest version of the data formats that the node supports, for each Hello.
 	Level uint32
 	// RunHistory returns the record of earlier runs in the node's data directory. A run is one
 	// start of the node. The record goes into each Hello, Welcome and Refusal. A nil function means
@@ -93,9 +94,11 @@ type Config struct {
 	// MsgSnap. The returned meta replaces the one in the message. OpenSnapshot runs
 	// on a separate goroutine, and the transport closes the stream.
 	OpenSnapshot func() (SnapshotMeta, io.ReadCloser, error)
-	// Tree handles the Tree call of a peer.
+	// Tree returns the hashes of the entries directly under dir at rev, for a peer that calls
+	// Transport.Tree.
 	Tree func(ctx context.Context, dir string, rev int64) ([]*peerpb.TreeEntry, error)
-	// Progress handles the Progress call of a peer. It must not block.
+	// Progress returns how much of the log each member has, for a peer that calls
+	// Transport.Progress. It must not block.
 	Progress func() []*peerpb.MemberProgress
 
 	// Now returns the clock that peers receive. Nil means time.Now.

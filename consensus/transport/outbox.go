@@ -14,7 +14,10 @@ import (
 // its slices and the buffer that they refer to are reused. This is safe, because
 // grpc's codec encodes a message before Send returns.
 type outbox struct {
-	takesUrgent, takesRest bool // the parts of the queue that this outbox sends
+	// takesUrgent and takesRest select the parts of the queue that this outbox sends. The control
+	// lane takes the urgent messages. The main lane takes the rest: normal messages, forwarded
+	// commands and hashes.
+	takesUrgent, takesRest bool
 
 	urgent, normal []*raftpb.Message // not yet sent; normal[next] is the next normal message
 	next           int
@@ -29,9 +32,8 @@ type outbox struct {
 	commands [][]byte // the forwarded commands in env
 }
 
-// fill builds the next envelope, urgent messages first, and reports whether it has
-// any content. It dequeues urgent messages each time, so they wait for at most one
-// envelope.
+// fill builds the next envelope from this outbox's parts of the queue, and reports whether it has
+// any content. What doesn't fit stays in the outbox for the next envelope.
 func (o *outbox) fill(l *link) bool {
 	o.dequeue(l)
 	o.env.Raft = o.env.Raft[:0]

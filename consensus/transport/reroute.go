@@ -20,7 +20,7 @@ func (l *link) wantedDirect() []route {
 	if s := l.openSession(); s == nil || s.via.direct() {
 		return nil
 	}
-	return l.wanted([]route{nil})
+	return l.wanted([]route{nil}) // one route without relays
 }
 
 // wantedRelayed returns the routes through relays that are wanted.
