@@ -10,7 +10,8 @@ import (
 
 // backlog has the requests of a Do stream whose responses are large, and must wait for room: the
 // memory for responses (see package quota), which other clients hold. A separate goroutine waits
-// for it instead of the sender, so that heartbeats and small responses can overtake them.
+// for it instead of the sender, so that small responses can overtake them, such as those to the
+// heartbeats of a client's session.
 type backlog struct {
 	// Owned by the sender. Reads are performed again when there is room, since their results
 	// would keep deleted values in memory.
@@ -35,8 +36,9 @@ func (d *doStream) backlogFor(res *wire.Response) *backlog {
 }
 
 // awaitBacklogRoom waits for n bytes of room, and offers them to the sender. It withdraws the offer
-// if the sender is blocked by its own client, because a stalled client is only aborted for room
-// that already holds a message.
+// if the sender is blocked by its own client. The node takes room back by aborting clients that
+// have stalled, but only if the room holds a message. Offered room holds none, so it would never be
+// taken back.
 func (d *doStream) awaitBacklogRoom(b *backlog, n int) {
 	defer close(b.room)
 	room := d.share.NewReservation()

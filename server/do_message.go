@@ -8,8 +8,9 @@ import (
 	"github.com/doozer-store/doozer/server/wire"
 )
 
-// outMessage is a DoResponse under construction. It leaves hardly any garbage, for which a full
-// node has no room: it refers to large values, and copies the rest into buffers of grpc's pool.
+// outMessage is a DoResponse under construction. It leaves hardly any garbage, for which a node
+// with a full store has no memory: it refers to large values, and copies the rest into buffers of
+// grpc's pool.
 type outMessage struct {
 	parts          mem.BufferSlice // whole responses
 	buf            *[]byte         // more responses, or nil

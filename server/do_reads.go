@@ -22,7 +22,7 @@ type readRequest struct {
 	path   string  // get, stat; for rev the glob
 	rev    int64   // get, stat, list; 0 means the latest
 	list   *lister // only for a list
-	limits bool    // rev
+	limits bool    // for the verb rev: also return the limits of directories
 }
 
 func (r *readRequest) response() wire.Response {
@@ -34,7 +34,7 @@ type readGroup struct {
 	d        *doStream
 	reads    []readRequest
 	deadline int64 // the latest deadline of the reads
-	needsAge bool  // one of them is a local read
+	needsAge bool  // one of them is a local read, so the header needs Server.dataAge
 }
 
 // add appends r to g. If g is nil, add first creates a group with room for expect

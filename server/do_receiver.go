@@ -19,7 +19,7 @@ type doReceiver struct {
 	req         wire.Request
 	cmd         store.Command
 	remaining   int               // bytes of the message that are not yet decoded
-	messageHold quota.RequestHold // for the message, while it waits for room
+	messageHold quota.RequestHold // counts the message's memory while admit waits
 
 	// share is the caller's part of the node's resources when the message arrived.
 	share *quota.Share
@@ -114,7 +114,8 @@ func (dr *doReceiver) serve(r *wire.Request) {
 		dr.respond(r, wire.Response{Err: e})
 		return
 	}
-	if r.Verb != wire.VerbSelf || r.Rights { // clients connect with a plain self, so it is exempt
+	// Clients connect with a Self request that doesn't ask for rights, so that is exempt.
+	if r.Verb != wire.VerbSelf || r.Rights {
 		if e := dr.share.CheckRate(dr.rateLimit); e != nil {
 			dr.respond(r, wire.Response{Err: e})
 			return

@@ -116,9 +116,9 @@ func (d *doStream) finishReceive(err error) {
 	d.signal()
 }
 
-// admit counts a received request. It returns false if the stream must first answer others. If
-// the node has no memory for a large request, that must be answered with refusal, and r.Size
-// becomes 0.
+// admit counts a received request. It returns false if the stream must first answer others. If the
+// node has no memory for a large request, admit also returns a refusal, and sets r.Size to 0. The
+// caller must then send the refusal as the response.
 func (d *doStream) admit(r *wire.Request) (admitted bool, refusal *doozerpb.Error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -144,7 +144,8 @@ func (d *doStream) admit(r *wire.Request) (admitted bool, refusal *doozerpb.Erro
 
 const (
 	// A stream can always have minStreamRequests of up to smallRequest bytes in flight, even if
-	// other streams use all memory.
+	// other streams use all memory. smallRequest is the size of one request, whereas
+	// quota.SmallRequest is memory for all requests of a call.
 	minStreamRequests = 16
 	smallRequest      = 1 << 10
 	// requestOverhead is the memory of a request in flight and its response, apart from their data.
@@ -344,8 +345,9 @@ func (d *doStream) record(res *wire.Response, now int64) {
 	}
 }
 
-// tryRoom reports whether the message has room for size more bytes. If they make it large, tryRoom
-// reserves room for a full message, unless that needs a wait.
+// tryRoom reports whether the message has room for size more bytes. A message below
+// quota.SmallResponse needs no reservation. Once it reaches that size, tryRoom reserves room for a
+// full message, or returns false if that needs a wait.
 func (d *doStream) tryRoom(size int) bool {
 	if d.outRoom == nil || !d.outRoom.Empty() {
 		return true
@@ -354,8 +356,9 @@ func (d *doStream) tryRoom(size int) bool {
 	return size < quota.SmallResponse || d.outRoom.Try(d.fullRoom(size))
 }
 
-// fullRoom returns the room for a message that begins with size bytes. The response that fills a
-// message can be as large as the message.
+// fullRoom returns the bytes to reserve for a full message that begins with size bytes. That is
+// usually twice MessageBytes, because the response that fills a message can be as large as the
+// message.
 func (d *doStream) fullRoom(size int) int {
 	return min(max(size, 2*d.s.limits.MessageBytes), d.s.limits.ResponseBytes)
 }

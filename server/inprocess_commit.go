@@ -12,8 +12,8 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// This file serves a port of the node that checks its callers' rights itself, and reads the
-// state directly. No request of the client port or the web port reaches these methods.
+// This file serves the etcd port, which checks its callers' rights itself, and reads the state
+// directly. No request of the client port or the web port reaches these methods.
 
 // maxCommitWait limits a Commit without a deadline. Its caller needs the outcome even after a
 // long outage.
@@ -33,7 +33,8 @@ func (api InProcessAPI) Subscribe(permit access.Permit, g *store.Glob) (*watch.S
 // of cmd. The write counts against the share of permit.
 //
 // The revs of conditions on directories must come from this node's state. If access.Permit.Stamp
-// has marked cmd, and the access rules have changed since, the error is OVERLOADED without a delay.
+// has marked cmd, and the access rules have changed since, the error is OVERLOADED. Its RetryMs is
+// 0: the caller can check the rights again and retry at once.
 func (api InProcessAPI) Commit(ctx context.Context, permit access.Permit, cmd *store.Command) (int64, *doozerpb.Error) {
 	start := api.s.clock()
 	rev, e := api.s.commit(ctx, permit, cmd)
@@ -82,7 +83,7 @@ func (s *Server) commit(ctx context.Context, permit access.Permit, cmd *store.Co
 	}
 }
 
-// validateCommit completes cmd. It returns an error if cmd fails in every state.
+// validateCommit sets cmd.UseReserve. It returns an error if cmd fails in every state.
 func (s *Server) validateCommit(cmd *store.Command) *doozerpb.Error {
 	if e := s.unavailable(); e != nil {
 		return e

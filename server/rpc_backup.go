@@ -20,10 +20,10 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// Backup implements doozerpb.OperatorServer for callers that may read all files,
-// apart from exceptions, which the backup omits.
-// The backup includes every write acknowledged by any node before the call. A local
-// backup includes only what this node has applied.
+// Backup implements doozerpb.OperatorServer for callers that may read all files. If the caller's
+// access rule excepts some files, the backup omits them. The backup includes every write
+// acknowledged by any node before the call. A local backup includes only what this node has
+// applied.
 func (o operatorService) Backup(req *doozerpb.BackupRequest, stream grpc.ServerStreamingServer[doozerpb.BackupResponse]) error {
 	if e := o.s.backup(req, stream); e != nil {
 		return wire.Status(e)

@@ -12,6 +12,8 @@ import (
 // operators.
 type Members interface {
 	Join(ctx context.Context, by string, r *doozerpb.JoinRequest) (*doozerpb.JoinResponse, *doozerpb.Error)
+	// Wish records an operator's request for a change, such as the removal of a node. The leader
+	// changes the members later.
 	Wish(ctx context.Context, by string, r *doozerpb.WishRequest) (*doozerpb.WishResponse, *doozerpb.Error)
 	// Who returns the identity of this node and of the nodes that it is connected
 	// to.

@@ -134,7 +134,7 @@ type changeScan struct {
 	who   access.Caller
 	glob  *store.Glob
 	span  store.Span   // changes that are not yet read
-	reach store.Reach  // no change after it was missing when it was read
+	reach store.Reach  // the scan has missed no change after reach.Oldest
 	first *store.Event // if not nil, earlier changes of its rev are skipped
 }
 
@@ -184,9 +184,10 @@ func (c *changeScan) skips(e *store.Event) bool {
 }
 
 // skipToNewest makes c skip the oldest matches, so that at most limit matches remain. It has to
-// visit all matches, because the history has no index by path. It finds the first one to send. A
-// count of the others would be wrong if the store discarded one of them meanwhile. The whole search
-// runs in one call of quota.Share.InTurn, which bounds the memory of all such searches.
+// visit all matches, because the history has no index by path. It remembers the first match to
+// send, rather than the number to skip. That number would be wrong if the store discarded a skipped
+// match meanwhile. The whole search runs in one call of quota.Share.InTurn, which bounds the memory
+// of all such searches.
 func (s *Server) skipToNewest(ctx context.Context, c *changeScan, limit int) (e *doozerpb.Error) {
 	err := s.admission.ShareOf(ctx).InTurn(ctx, func() {
 		var newest []*store.Event // a ring of the last limit matches

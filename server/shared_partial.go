@@ -9,6 +9,9 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
+// A partial list reads a rev at which only some of its files are still known. It returns those,
+// and reports the others as gaps; see store.Store.FindPartial.
+
 // checkPartial returns an error if the fields of a partial list contradict the rest of req.
 func checkPartial(req *doozerpb.ListRequest) *doozerpb.Error {
 	switch {
@@ -46,7 +49,8 @@ func (l *lister) findPartial(v state.View, p *wire.Page, space *pageSpace, take 
 			space.use(gap.Path, 0)
 		}
 	})
-	if p.More { // a gap can't stop the scan, so it may be further
+	// The callback for gaps can't stop the scan, so the scan may have passed the page's end.
+	if p.More {
 		l.scan.After = space.last
 	}
 	return more, err

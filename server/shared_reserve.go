@@ -11,7 +11,9 @@ import (
 // Larger ones would use it up with a few writes.
 const maxReserveValue = 4 << 10
 
-// mayUseReserve reports whether cmd writes only what a program needs to lock and lead.
+// mayUseReserve reports whether cmd may exceed the limit of a full store; see
+// store.Command.UseReserve. It may if it writes only what client programs need to hold locks and
+// elect their own leaders.
 func mayUseReserve(cmd *store.Command) bool {
 	writes := false
 	for _, op := range cmd.Ops {

@@ -191,10 +191,11 @@ func (c *cachedStatus) leaderAge(now int64) time.Duration {
 // ageWithoutQuorumAt returns the time for which the node has lacked a majority, at the time now.
 // Response headers report it, and clients move to another node when it reaches a second. A silent
 // leader shows the lack soonest. An overdue confirmation counts too. So clients also leave a
-// follower whose disk is much slower than the others, but stay at a distant one.
+// follower whose disk is much slower than the others, but stay at one whose confirmations only take
+// a long round trip.
 //
-// A leader gets more time, because no other node is faster. After an election on thin links it
-// waits for seconds, and clients that left would send their large writes again.
+// A leader gets more time, because no other node is faster. After an election on links with little
+// bandwidth, it waits for seconds, and clients that left would send their large writes again.
 func (s *Server) ageWithoutQuorumAt(st *cachedStatus, now int64) time.Duration {
 	allowed := max(s.cfg.ElectionTimeout, minConfirmTime)
 	if st.Leader == st.ID {

@@ -28,8 +28,9 @@ import (
 //	Propose                    | the rules have changed                  v
 //	   +-------------------> done --any other result----------------> deliver
 //
-// If a write is too expensive but has an id, recheck proposes a failing write in its place: see
-// refuseInLog.
+// A step is the unit of the time that Apply needs; see store.Command.Cost. A write is heavy if it
+// takes more than quota.HeavySteps. If a write is too expensive but has a client id and a sequence
+// number, recheck proposes a failing write in its place: see refuseInLog.
 //
 // reserve takes the write's quota, and awaitSteps the part that a heavy write has to wait for. If
 // reserve succeeds, deliver runs exactly once and releases both, even if the caller has left.

@@ -25,7 +25,7 @@ type clients struct {
 // write with its id counts as a use, even if the write is rejected.
 type client struct {
 	id       uint64
-	owner    string // the only author who may use the client; "" in a cluster without keys
+	owner    string // the only author who may use the client; "" without authentication
 	floor    uint64 // results of writes with a lower seq were deleted
 	lastUsed int64  // log time of the last use
 	useSeq   uint64 // number of the last use; orders clients that were used at the same time

@@ -22,7 +22,8 @@ const (
 	// writes after the backup. If the clock is right, this minimum must not apply: the revs would
 	// run ahead of the clock, and the next restore of an older backup would lower them.
 	restoreRise = 1_000_000_000
-	// minAge is the lowest age of a backup, in revs. It is less than a second.
+	// minAge is the lowest age that a restore assumes for a backup. Ages are converted to revs at
+	// the rate revsPerMinute, so it stands for less than a second.
 	minAge = 1_000_000
 	// clockJitter is 30 days in milliseconds. If the clock is obviously wrong, a
 	// restore uses a random time up to clockJitter after the log time.

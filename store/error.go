@@ -2,8 +2,8 @@ package store
 
 import "strconv"
 
-// Code is the kind of an Error. Records store codes, so a number must never change
-// its meaning.
+// Code is the kind of an Error. Codes are saved in the records of clients, so a number must never
+// change its meaning.
 type Code uint8
 
 const (

@@ -12,8 +12,8 @@ func (c *Command) forgets() bool {
 	return c.Kind == System && slices.ContainsFunc(c.Ops, func(op Op) bool { return op.Path == ForgetFile && !op.Del })
 }
 
-// forget drops all changes at and below path before the last rev. The current files remain, and
-// so does the record of who forgot what.
+// forget drops all changes at and below path before the last rev. The current files remain, and so
+// does the history of ForgetFile, which shows who forgot what.
 func (s *Store) forget(path string) {
 	n := s.lookup(path)
 	if n == nil {
@@ -22,7 +22,8 @@ func (s *Store) forget(path string) {
 	record := s.lookup(ForgetFile)
 	newest := s.dropThrough(n, s.rev-1, record)
 	for up := n.parent; up != nil; up = up.parent {
-		if rev := up.changeUpTo(newest); rev > 0 { // the name was also a file
+		// If this directory was once a file, the rule in lost.go drops those changes too.
+		if rev := up.changeUpTo(newest); rev > 0 {
 			s.dropThrough(up, rev, record)
 		}
 	}

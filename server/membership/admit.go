@@ -39,7 +39,9 @@ func (m *Member) Join(ctx context.Context, by string, r *doozerpb.JoinRequest) (
 		}
 		e := m.checkReachable(ctx, r, a.flag, a.addr)
 		if e != nil && dependsOnDNS(a.addr) {
-			e.Code = doozerpb.Code_NO_QUORUM // nodes of all versions ask again, and log the message
+			// The name may lead to the node later. NO_QUORUM is the code after which joining nodes
+			// of all versions log the message and ask again.
+			e.Code = doozerpb.Code_NO_QUORUM
 		}
 		if e != nil {
 			return nil, e

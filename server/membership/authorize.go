@@ -43,6 +43,7 @@ func (pa *peerAuthorizer) authorize(h *peerpb.Hello, auth credentials.AuthInfo) 
 	if len(h.GetIncarnation()) != 16 {
 		return errors.New("hello lacks an incarnation")
 	}
+	// Past lists the runs of the peer's data directory. Package transport calls it RunHistory.
 	if h.GetPast() == nil {
 		// A final refusal could make the old nodes exit, although they may be a majority.
 		return fmt.Errorf("%w: %w", transport.ErrTryAgain, tooOldError(h.GetName(), h.GetVersion()))
@@ -56,8 +57,8 @@ func (pa *peerAuthorizer) authorize(h *peerpb.Hello, auth credentials.AuthInfo) 
 	if pa.isOtherCluster(h.GetClusterId()) {
 		return fmt.Errorf("node %s belongs to cluster %x, this node to cluster %x", h.GetName(), h.GetClusterId(), pa.clusterID())
 	}
-	// Such a node stops at the entry that raised the level. But if it needs a snapshot, it
-	// would never get there.
+	// Refuse a peer that doesn't support the cluster's level. It would stop by itself at the entry
+	// that raised the level. But if it needs a snapshot, it would never get there.
 	if level, speaks := pa.machine.Level(), max(2, int(h.GetLevel())); speaks < level {
 		return fmt.Errorf("the cluster has level %d, and node %s speaks up to level %d: use a newer doozerd than %s",
 			level, h.GetName(), speaks, h.GetVersion())
@@ -65,7 +66,8 @@ func (pa *peerAuthorizer) authorize(h *peerpb.Hello, auth credentials.AuthInfo) 
 	isNew := pa.clusterID() == nil // before checkPeer, because the id may arrive meanwhile
 	err := pa.checkPeer(h.GetFrom(), h.GetName(), h.GetIncarnation(), h.GetPast(), pa.transport.Incoming(h.GetFrom()))
 	if err != nil && isNew && len(h.GetClusterId()) > 0 {
-		// A node of another cluster must not conclude that its data is lost.
+		// err blames the peer's data directory. But the peer belongs to another cluster, and must
+		// not conclude that its data is lost.
 		return fmt.Errorf("node %s belongs to cluster %x, this node to a new cluster with the same names", h.GetName(), h.GetClusterId())
 	}
 	return err
@@ -151,8 +153,8 @@ func (pa *peerAuthorizer) checkIncarnation(id uint64, name string, incarnation [
 	return nil
 }
 
-// authorizeUnknown accepts or refuses a caller that is not a known peer. The caller
-// was either just admitted or removed.
+// authorizeUnknown accepts or refuses a connecting node that is not a known peer. Such a node has
+// either been removed, or was admitted so recently that the roster lacks it.
 func (pa *peerAuthorizer) authorizeUnknown(h *peerpb.Hello, auth credentials.AuthInfo) error {
 	own := pa.id.BootstrapID()
 	if !pa.founded.Load() || !bytes.Equal(h.GetBootstrapId(), own[:]) {

@@ -54,8 +54,9 @@ func (m *Member) ConfirmState(ctx context.Context, index uint64) (bool, error) {
 	}
 }
 
-// advanceTo adds empty entries to the log until this node has applied index, or one of them
-// fails. An idle cluster would never reach the index of an entry that a leader has overwritten.
+// advanceTo adds empty entries to the log until this node has applied index, or one of them fails.
+// index may be that of an uncommitted entry which a new leader has overwritten. The log may then be
+// shorter, and an idle cluster would never reach index.
 func (m *Member) advanceTo(ctx context.Context, index uint64) {
 	for ctx.Err() == nil && m.consensus.Applied() < index {
 		if m.propose(ctx, &store.Command{Kind: store.Nop}) != nil {

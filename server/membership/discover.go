@@ -68,6 +68,8 @@ func (m *Member) discoverPeers(ctx context.Context) {
 		}
 		for i, err := range errs {
 			unreachable := errors.Is(err, errUnreachable)
+			// Log each error once. errUnreachable counts only after discoveryAttempts, and other
+			// errors only for the addresses in --join.
 			if err == nil || ctx.Err() != nil || logged[targets[i]+err.Error()] || unreachable && attempts < discoveryAttempts || !unreachable && i >= len(given) {
 				continue
 			}
@@ -131,6 +133,7 @@ func (m *Member) learnFrom(ctx context.Context, addr string) error {
 		if p.GetId() == m.id.ID || m.transport.Connected(p.GetId()) || address.Check(p.GetPeerAddr()) != nil {
 			continue
 		}
+		// The field Now is the address that the peer has last reported.
 		if was := m.roster.Get(p.GetId()); was.Now != p.GetPeerAddr() {
 			m.log.Info("a node has moved", "node", p.GetName(), "peers", p.GetPeerAddr(), "was", was.Now, "by", addr)
 		}
@@ -178,6 +181,7 @@ func (m *Member) wrongAddress(id uint64) string {
 	}
 	at := m.roster.Get(id)
 	remedy := "correct its address in the --cluster of " + m.id.Name
+	// at.Given is the address in --cluster, and at.Addr is the one that this node dials.
 	if _, worked := m.transport.Peer(id); worked || at.Addr() != at.Given {
 		remedy = fmt.Sprintf("start it with --peer-advertise HOST:PORT, where %s can reach it", m.id.Name)
 	}

@@ -11,6 +11,9 @@
 //   - The first members are the nodes in --cluster when the cluster first starts.
 //   - The incarnation is the random id of a data directory, and a run is one start of a node with
 //     it. Package datadir stores both.
+//   - The bootstrap id is what nodes compare before their cluster has an id: a hash of the names of
+//     the first members, or a random id after a restore or recovery.
+//   - A standby is a member that doesn't vote: Raft's learner.
 //   - /ctl is the directory of the store in which the cluster describes itself; see package ctl.
 //   - A hello is the first message on a connection between two nodes.
 //
@@ -36,8 +39,8 @@
 // # Setup
 //
 // The first leader gives the cluster its id, its settings and its level, which is the version of
-// its data formats. It writes /ctl/cluster/id last; see registrar.setUp. Any node raises data of an
-// older level.
+// its data formats. It writes /ctl/cluster/id last; see registrar.setUp. If the data has an older
+// level than nodes serve, the leader raises it.
 //
 // # Membership changes
 //

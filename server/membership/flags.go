@@ -42,7 +42,8 @@ func (f clusterFlags) encode() string {
 	return string(text)
 }
 
-// splitGlobs returns the globs in a value of store.Config.Volatile, as flags name them.
+// splitGlobs returns the globs in a value of store.Config.Volatile, as flags name them: it undoes
+// the replacement of sessionGlob in applyFlags.
 func splitGlobs(volatile string) []string {
 	if volatile == "" || volatile == store.NoVolatile {
 		return []string{}
@@ -75,9 +76,9 @@ func (m *Member) allFlags(st *store.Store) []clusterFlags {
 	return all
 }
 
-// applyFlags sets History and Volatile in c to the values that keep the most history. So
-// the flags of one node can't destroy it. A glob is volatile if all nodes say so. For
-// heartbeats one node is enough, because they would push all other changes out.
+// applyFlags sets History and Volatile in c to the values that keep the most history. So the flags
+// of one node can't destroy the history. A glob is volatile if all nodes say so. For sessions and
+// etcd leases one node is enough, because their heartbeats would push all other changes out.
 func applyFlags(c *store.Config, all []clusterFlags) {
 	c.History = 0
 	var volatile []string

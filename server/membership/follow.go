@@ -36,7 +36,8 @@ func (m *Member) followNodes(ctx context.Context) {
 	}
 }
 
-// updatePeers makes the roster, the transport and spare.json agree with /ctl/node.
+// updatePeers makes the roster, the transport and spare.json agree with /ctl/node. spare.json holds
+// the datadir.RejoinInfo, which the node needs to rejoin if its other files are damaged.
 func (m *Member) updatePeers(members consensus.Members) error {
 	byID := map[uint64]*ctl.Node{}
 	nodes := m.nodes()

@@ -208,8 +208,9 @@ func (m *Member) NotReady() string {
 	return ""
 }
 
-// AwaitsVote reports whether this node replaces a voter whose vote still counts. It does until
-// the joint state has ended, since that needs a majority of the old voters too.
+// AwaitsVote reports whether this node is waiting to take over the vote of an older node with the
+// same name. The old node's vote counts until Raft's joint state has ended, since that state needs
+// a majority of the old voters too.
 func (m *Member) AwaitsVote() bool {
 	now := m.consensus.Members()
 	voters := slices.Concat(now.Voters, now.Outgoing)

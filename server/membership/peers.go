@@ -57,6 +57,8 @@ func (t raftTransport) Connected(id uint64) bool {
 	return t.founded.Load() && t.transport.Connected(id)
 }
 
+// Forward sends an encoded group of commands to the leader. The transport takes an id for each
+// group, which the receiver ignores.
 func (t raftTransport) Forward(to, term uint64, group []byte) bool {
 	return t.founded.Load() && t.transport.Forward(to, term, []uint64{0}, [][]byte{group})
 }

@@ -74,9 +74,9 @@ func (r *refusalTracker) add(id uint64, reason error) {
 
 const refusesThisNode = "it refuses this node: "
 
-// Trouble returns the current problem between another node and this one, or "". It reports
-// a refusal until the peer accepts this node. The saved problem ends earlier, when this
-// node accepts the peer.
+// Trouble returns the current problem between another node and this one, or "". It prefers the
+// problem that setTrouble has saved, which ends when this node accepts the peer. A refusal by the
+// peer can outlast that, and is reported until the peer accepts this node.
 func (m *Member) Trouble(id uint64) string {
 	r := m.refusals
 	r.mu.Lock()
@@ -170,7 +170,8 @@ func (m *Member) OnStopped(ctx context.Context, err error) {
 			"restore all nodes from copies made while all were stopped", err)
 		m.authorizer.divergedErr.Store(&err)
 		m.transport.Reauthorize()
-		_ = sleep.For(ctx, divergedGrace) // a node that stops must be marked too
+		// Ignore the error: the directory must be marked even if the node is already stopping.
+		_ = sleep.For(ctx, divergedGrace)
 		m.failUnusable(err)
 	default:
 		m.cfg.Fail(err)

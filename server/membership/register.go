@@ -14,7 +14,7 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// registerRetry is the delay after a failed attempt of register.
+// registerRetry is the delay after a failed attempt of register. Joins and rejoins use it too.
 // registerEvery is the interval between checks without a notification. These checks
 // are needed if a leader loses its role before it can write its settings.
 const (
@@ -125,8 +125,9 @@ func (r *registrar) clusterFiles() map[string]string {
 	return want
 }
 
-// raiseLevel brings a new cluster, or one with old data, to the level at which nodes serve. The new
-// limits depend on the files, so it first waits until this node has all of them.
+// raiseLevel brings a new cluster, or one with old data, to the level at which nodes serve. The
+// raise may increase the size limits of directories, by an amount that depends on their content. So
+// raiseLevel first waits until this node has applied all writes.
 func (r *registrar) raiseLevel(ctx context.Context) error {
 	caughtUp := make(chan error, 1)
 	r.consensus.ReadIndex(time.Now().Add(proposeTimeout), func(err error) { caughtUp <- err })

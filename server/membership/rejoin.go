@@ -132,7 +132,8 @@ func (m *Member) confirmMember(old *datadir.Identity, addr string) error {
 		}
 		return r, err
 	}
-	// A removal deletes both files, so the wish is read first.
+	// A removal deletes both files, so the wish is read first. In the other order, a removal
+	// between the reads would look like a member without a wish to leave.
 	wish, err := get("wish")
 	if err != nil {
 		return err

@@ -42,7 +42,7 @@ func (r *rivalChecker) self() *timeline.Node {
 func (m *Member) ClaimTimeline(machine *state.Machine, lis *ports.Port) error {
 	m.machine = machine
 	r := m.rivals
-	o := r.id.Origin
+	o := r.id.Origin // set only for the first node after a restore or recovery
 	if o == nil {
 		return nil
 	}
@@ -79,9 +79,9 @@ func (m *Member) ClaimTimeline(machine *state.Machine, lis *ports.Port) error {
 	}
 }
 
-// servingAddr returns the address of the rival that serves. The rival at addr has
-// precedence over this node, but may itself give up because of another rival. That
-// one may have started later, and may wait for ClaimPatience before it serves.
+// servingAddr returns the address of the rival that serves. The rival at addr has precedence over
+// this node, but may itself give up because of another rival. That one may have started later, and
+// may wait for timeline.ClaimTimeout before it serves.
 func (r *rivalChecker) servingAddr(addr string) string {
 	for started := time.Now(); time.Since(started) < 2*timeline.ClaimTimeout; time.Sleep(timeline.ClaimInterval) {
 		for at, rival := range r.ask(context.Background()) {

@@ -17,13 +17,14 @@ import (
 // the start.
 const idFile = "/ctl/cluster/id"
 
-// setUpWait limits how long the leader of a new cluster waits for the files of the
-// other first members. All of them ran a moment ago, so a member that takes longer
-// has failed. The size limit then follows the memory of the others until that member is back.
+// setUpWait limits how long the leader of a new cluster waits for the files of the other first
+// members. All of them ran a moment ago, so a member that takes longer has failed. The size limit
+// of the store depends on the memory that the voters publish in these files. Until that member is
+// back, only the memory of the others counts.
 const setUpWait = 5 * time.Second
 
-// IsSetUp reports whether this node has applied the setup of its cluster, and the raise of old
-// data. Clients wait until then.
+// IsSetUp reports whether this node has applied the setup of its cluster, and its data has a level
+// at which nodes serve. Clients wait until then.
 func (m *Member) IsSetUp() bool { return m.hasID() && m.machine.Level() >= store.OldestServed }
 
 func (m *Member) hasID() bool {
@@ -67,7 +68,8 @@ func (r *registrar) setUp(ctx context.Context) error {
 	if err := r.raiseLevel(ctx); err != nil {
 		return err
 	}
-	if err := r.configure(ctx); err != nil { // the files permit more settings
+	// Configure again: the members' files in /ctl, with their memory and flags, are now known.
+	if err := r.configure(ctx); err != nil {
 		return err
 	}
 	files := r.clusterFiles()
