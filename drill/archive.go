@@ -66,7 +66,7 @@ type timedRev struct {
 }
 
 func (env *runEnv) timedRev() timedRev {
-	m := timedRev{at: env.load.history.Now()}
+	m := timedRev{at: env.load.calls.Now()}
 	var err error
 	m.rev, err = env.load.clients[0].Rev(env.ctx)
 	env.noError(err)

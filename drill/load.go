@@ -43,7 +43,7 @@ var timeouts = [...]time.Duration{400 * time.Millisecond, time.Second, 3 * time.
 // node that still responds after it was cut off. Other callers write sessions,
 // which are volatile.
 type load struct {
-	history  *check.History
+	calls    *check.History
 	meter    *meter
 	keptRevs int64 // number of revs that the store keeps
 	readers  int   // number of pinned callers
@@ -81,7 +81,7 @@ type caller struct {
 
 func startLoad(c *testbed.Cluster, m *meter, r *rand.Rand, keep int64) *load {
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &load{history: check.NewHistory(), meter: m, keptRevs: keep, ctx: ctx, stop: cancel}
+	l := &load{calls: check.NewHistory(), meter: m, keptRevs: keep, ctx: ctx, stop: cancel}
 	c.TB().Cleanup(func() { l.finish() })
 	anywhere := func() *client.Client {
 		l.clients = append(l.clients, c.Client())
@@ -115,7 +115,7 @@ func (l *load) start(k *caller, r *rand.Rand) {
 func (l *load) finish() []check.Op {
 	l.stop()
 	l.running.Wait()
-	return l.history.Ops()
+	return l.calls.Ops()
 }
 
 // isPinned reports whether the caller of an operation is pinned to one node.
@@ -125,7 +125,7 @@ func (l *load) isPinned(op check.Op) bool {
 
 // resetWritesSinceFault records that the faults have changed, and restarts the count of writes.
 func (l *load) resetWritesSinceFault() {
-	l.faultTime.Store(int64(l.history.Now()))
+	l.faultTime.Store(int64(l.calls.Now()))
 	l.writesSinceFault.Store(0)
 }
 
@@ -161,7 +161,7 @@ func (k *caller) call() {
 	if op.Writes() {
 		op.ID = fmt.Sprintf("%d.%d", k.id, k.n)
 	}
-	op = testbed.Call(k.l.history, k.c, timeouts[k.r.IntN(len(timeouts))], op)
+	op = testbed.Call(k.l.calls, k.c, timeouts[k.r.IntN(len(timeouts))], op)
 	k.l.record(op)
 	k.remember(op)
 	if op.Writes() && op.Outcome == check.OK {

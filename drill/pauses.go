@@ -23,7 +23,7 @@ type phase struct {
 
 // beginPhase records that the faults have changed.
 func (env *runEnv) beginPhase() {
-	env.phases = append(env.phases, phase{began: env.load.history.Now(), mustServe: env.mustServe(), faults: env.currentFaults()})
+	env.phases = append(env.phases, phase{began: env.load.calls.Now(), mustServe: env.mustServe(), faults: env.currentFaults()})
 }
 
 // longestPause returns the longest time without a successful write in a phase in which the cluster

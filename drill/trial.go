@@ -146,18 +146,18 @@ func (t *trial) injectFaults(env *runEnv) {
 
 // recover heals all faults and waits until the cluster is back to normal.
 func (t *trial) recover(env *runEnv) {
-	healed := env.load.history.Now()
+	healed := env.load.calls.Now()
 	env.heal()
 	t.run.Healed = t.meter.now()
-	after := env.load.history.Now()
+	after := env.load.calls.Now()
 	env.load.resetWritesSinceFault()
 	env.await("a majority of nodes accept connections", env.majorityListens)
-	t.run.Starting = env.load.history.Now() - after
+	t.run.Starting = env.load.calls.Now() - after
 	env.phases[len(env.phases)-1].began += t.run.Starting // a process that starts can't serve yet
 	env.awaitReady()
 	target := env.load.done.Load() + opsAfterHealing
 	env.await("the load continues after healing", func() bool { return env.load.writesSinceFault.Load() > 0 && env.load.done.Load() >= target })
-	stopped := env.load.history.Now()
+	stopped := env.load.calls.Now()
 	t.meter.setDrill(t.drill.Name, false)
 	t.ops = env.load.finish()
 	t.measure(env, healed, after, stopped)

@@ -33,7 +33,7 @@ func startOld(s *clusterSettings) {
 // stays down until it needs a snapshot, so that an old program receives a snapshot
 // from a new one.
 func upgrade(env *runEnv) {
-	from := env.load.history.Now()
+	from := env.load.calls.Now()
 	nodes := shuffled(env, slices.Clone(env.cluster.Nodes()))
 	for i, n := range nodes {
 		env.replace(n, env.settings.newer, "new")
@@ -71,7 +71,7 @@ func (env *runEnv) replace(n *testbed.Node, bin, version string) {
 // probably expired.
 func (l *load) failures(since time.Duration) error {
 	var failed check.Problems
-	for _, op := range l.history.Ops() {
+	for _, op := range l.calls.Ops() {
 		took := op.Return - op.Call
 		excused := l.isPinned(op) || op.Call < since || took >= minExcused && took <= maxExcused
 		if !excused && (op.Outcome == check.Failed || op.Outcome == check.Unknown) {

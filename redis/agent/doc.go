@@ -13,7 +13,7 @@
 // master for a time; see package promise. Package failover describes the files, package policy has
 // the other terms, and ../DESIGN.md the guarantees.
 //
-// An agent registers its Redis (register.go writes the node's own file, not the register), keeps
+// An agent registers its Redis (registration.go writes the node's own file, not the register), keeps
 // the master's gate open while that is allowed, detects the failure of a master, and carries out
 // its part of a failover. policy.Decide chooses each action; this package executes it.
 //

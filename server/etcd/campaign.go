@@ -154,7 +154,7 @@ func (s *Server) withdraw(ctx context.Context, c candidate) {
 		if err == nil {
 			return
 		}
-		if stopped := sleep.For(ctx, probeEvery); stopped != nil {
+		if stopped := sleep.For(ctx, pollEvery); stopped != nil {
 			s.cfg.Log.Warn("etcd port: the key of a failed Lock or Campaign stays until its lease ends",
 				"key", string(c.Key), "err", err)
 			return

@@ -13,7 +13,7 @@ import (
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
 )
 
-// header returns the header of a response. Its term may be probeEvery old.
+// header returns the header of a response. Its term may be pollEvery old.
 func (s *Server) header(rev int64) *pb.ResponseHeader {
 	if s.cluster.Load() == 0 {
 		var id [8]byte

@@ -52,14 +52,14 @@ func denied(e *store.Error) error {
 
 // convertError converts the error of a method. Clients compare the texts, so they are etcd's.
 func convertError(ctx context.Context, method string, err error) error {
-	// doozers reports that err comes from doozer's client, and etcds that it has a gRPC status, as
-	// etcd's errors do.
-	_, doozers := errors.AsType[*client.OpError](err)
-	s, etcds := status.FromError(err)
+	// isClientError reports that err comes from doozer's client, and hasStatus that it has a
+	// gRPC status, as etcd's errors do.
+	_, isClientError := errors.AsType[*client.OpError](err)
+	s, hasStatus := status.FromError(err)
 	switch {
-	case etcds && !doozers && s.Code() == codes.Unimplemented:
+	case hasStatus && !isClientError && s.Code() == codes.Unimplemented:
 		return unsupported(method)
-	case etcds && !doozers:
+	case hasStatus && !isClientError:
 		return err
 	case ctx.Err() != nil:
 		return status.FromContextError(ctx.Err()).Err()

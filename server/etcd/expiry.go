@@ -118,7 +118,7 @@ func (s *Server) followLeases(ctx context.Context) {
 		if ctx.Err() == nil && !client.Retryable(err) {
 			s.cfg.Log.Warn("etcd port: following the leases failed", "err", err)
 		}
-		if err := sleep.For(ctx, probeEvery); err != nil {
+		if err := sleep.For(ctx, pollEvery); err != nil {
 			return
 		}
 	}

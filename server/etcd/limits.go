@@ -94,9 +94,9 @@ const (
 	// leaderlessAfter is the number of election timeouts without a leader after which a node
 	// that has just started serves its old data. A leader that runs is heard sooner.
 	leaderlessAfter = 2
-	// probeEvery is the interval at which the server revokes expired leases. It is also the pause
+	// pollEvery is the interval at which the server revokes expired leases. It is also the pause
 	// in its other loops that poll or retry, such as the wait for the port to open.
-	probeEvery = 250 * time.Millisecond
+	pollEvery = 250 * time.Millisecond
 	// advanceEvery is the interval at which a quiet watch records that it has missed nothing.
 	advanceEvery = time.Second
 	// checkRightsEvery is the time within which a quiet watch ends after its caller has lost the

@@ -33,7 +33,7 @@ func (s *Server) accept(forGRPC, forHTTP *muxListener) {
 			return
 		}
 		if err != nil {
-			if err := sleep.For(s.serving, probeEvery); err != nil {
+			if err := sleep.For(s.serving, pollEvery); err != nil {
 				return
 			}
 			continue

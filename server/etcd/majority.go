@@ -11,13 +11,13 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
-// followNode updates the term at every probeEvery, until ctx is done. If a majority has confirmed
+// followNode updates the term at every pollEvery, until ctx is done. If a majority has confirmed
 // meanwhile that the node is up to date (see package freshness), it also revokes the leases that
 // have expired.
 func (s *Server) followNode(ctx context.Context) {
 	revocations := semaphore.NewWeighted(maxParallel)
 	confirmed := s.cfg.Fresh.ConfirmedAt()
-	for sleep.For(ctx, probeEvery) == nil {
+	for sleep.For(ctx, pollEvery) == nil {
 		if s.checkQuarantine() != nil {
 			continue
 		}

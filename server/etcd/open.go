@@ -14,7 +14,7 @@ import (
 // openWhenCaughtUp opens the port when the node has all acknowledged writes.
 func (s *Server) openWhenCaughtUp() {
 	for s.cfg.Node.Sync(s.serving) != nil {
-		if sleep.For(s.serving, probeEvery) != nil {
+		if sleep.For(s.serving, pollEvery) != nil {
 			return
 		}
 	}
@@ -23,7 +23,7 @@ func (s *Server) openWhenCaughtUp() {
 
 // openWhenLeaderless opens the port when the node has data, but no leader to catch up with.
 func (s *Server) openWhenLeaderless() {
-	for !s.isOpen() && sleep.For(s.serving, probeEvery) == nil {
+	for !s.isOpen() && sleep.For(s.serving, pollEvery) == nil {
 		if s.cfg.Raft().Age >= leaderlessAfter*s.cfg.ElectionTimeout && s.cfg.HasData() {
 			s.markOpen()
 		}

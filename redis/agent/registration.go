@@ -14,9 +14,9 @@ import (
 	"github.com/doozer-store/doozer/redis/promise"
 )
 
-// register registers the node if its entry is missing or outdated. It returns an
+// registerNode registers the node if its entry is missing or outdated. It returns an
 // error if the node can't be registered.
-func (a *Agent) register(ctx context.Context, v *failover.View) error {
+func (a *Agent) registerNode(ctx context.Context, v *failover.View) error {
 	id, _ := a.tracker.current()
 	if id == "" || a.setup.preparedRunID == "" && a.state.problem == "" {
 		return nil
