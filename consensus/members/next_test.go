@@ -111,6 +111,7 @@ func TestNext(t *testing.T) {
 		{"dead voter, hung standby", "a b c! | d#", 3, "", "and the standby d stores no writes", nil},
 		{"grow, hung standby", "a b c | d+ e#", 5, "", "and e stores no writes", nil},
 		{"grow, too few even with a hung standby", "a b c | d#", 5, "", "start 2 more", nil},
+		{"grow, two hung standbys", "a b c | d# e#", 5, "", "and d, e store no writes", nil},
 		{"remove a voter, hung standby", "a b c~leave | d#", 3, "", "but d stores no writes", nil},
 		{"swap for a hung standby", "a b c~standby | d+ e#+~voter", 3, "", "but e stores no writes", nil},
 		{"replaced by a hung node", "a b c! | c#=c", 3, "", "the new c stores no writes", nil},
