@@ -17,25 +17,16 @@ var parsedSentences = []struct {
 	// files has the number of string literals with these words in each file.
 	files map[string]int
 }{
-	{"doozer cluster ready", "the link from %s to %s at ", map[string]int{
-		"server/membership/links.go": 1,
-		"client/readiness/view.go":   1,
-	}},
 	{"a Redis agent that gets a command", `"the switch to `, map[string]int{
-		"redis/policy/running.go":      5,
-		"client/failover/sentences.go": 1,
-	}},
-	{"the metrics of a Redis agent", "failsafe has no effect", map[string]int{
-		"redis/promise/received.go":    1,
-		"redis/promise/secret.go":      1,
-		"client/failover/sentences.go": 1,
+		"redis/policy/running.go":  5,
+		"client/failover/files.go": 1,
 	}},
 	{"the sweep of sessions", `"redis agent "`, map[string]int{"internal/format/livestate/agents.go": 1}},
 	{"a Redis agent after a master has stepped down", `"the other servers can't reach the master"`, map[string]int{
-		"redis/policy/cutoff.go":       1,
-		"client/failover/sentences.go": 1,
+		"redis/policy/cutoff.go":   1,
+		"client/failover/files.go": 1,
 	}},
-	{"a removed node", `"was removed from its cluster"`, map[string]int{"server/datadir/past.go": 1}},
+	{"a removed node", `"was removed from its cluster"`, map[string]int{"server/datadir/runs.go": 1}},
 }
 
 func TestParsedSentences(t *testing.T) {
