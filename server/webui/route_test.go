@@ -154,6 +154,17 @@ func TestRightsOfViews(t *testing.T) {
 	})
 }
 
+// An exception for /ctl hides none of the files of programs.
+func TestViewWithoutCtl(t *testing.T) {
+	onSite(t, doozertest.Options{Keys: true}, inspect.WebSource{}, func(s site) {
+		s.breakEverything("ours")
+		s.allow("ann", "read /**\nexcept /ctl/**")
+		if status, body := s.get("ann", "/v1/view?name=locks"); status != http.StatusOK || !strings.Contains(body, "ours") {
+			s.t.Errorf("%d %s", status, body)
+		}
+	})
+}
+
 // The deletion of a variable leaves no file, so the node finds it in the history.
 func TestViewOfADeletedVariable(t *testing.T) {
 	onSite(t, doozertest.Options{}, inspect.WebSource{}, func(s site) {
