@@ -64,7 +64,7 @@ const (
 	pauseCheckEvery = 200 * time.Millisecond
 	pauseLength     = 600 * time.Millisecond
 	// stepDownPause is the pause of writes that begins when a master steps down. It outlasts closing
-	// the gate and writing the register, and also covers clients that come back too early.
+	// the gate and writing the register.
 	stepDownPause = shutLimit + callLimit
 	// ackLagS is the highest lag of a replica that works. It acknowledges once a second, and
 	// Redis counts whole seconds.
