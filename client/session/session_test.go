@@ -97,6 +97,40 @@ func TestBeats(t *testing.T) {
 	})
 }
 
+// revocableStore denies all transactions while isRevoked is set, and counts them.
+type revocableStore struct {
+	Store
+	isRevoked atomic.Bool
+	denials   atomic.Int64
+}
+
+func (s *revocableStore) Txn(ctx context.Context, t client.Txn) (int64, error) {
+	if s.isRevoked.Load() {
+		s.denials.Add(1)
+		return 0, client.ErrDenied
+	}
+	return s.Store.Txn(ctx, t)
+}
+
+// A session whose key is revoked sends few requests, and continues soon after the rights return.
+func TestDeniedHeartbeatsSlowDown(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		c := &revocableStore{Store: st.Client()}
+		s := open(t, c, TTL(2*time.Minute))
+		g, _ := span(t, s)
+		c.isRevoked.Store(true)
+		synctest.Sleep(time.Hour)
+		if n := c.denials.Load(); n > 3600 {
+			t.Errorf("%d denials in an hour", n)
+		}
+		c.isRevoked.Store(false)
+		synctest.Sleep(7 * time.Second)
+		if g.Deadline() <= s.Now() {
+			t.Error("no heartbeat after the rights have returned")
+		}
+	})
+}
+
 // The deadline counts from the moment at which the last acknowledged heartbeat was
 // sent. When the TTL less the safety margin has passed since then, contexts that
 // depend on the session are cancelled.

@@ -45,6 +45,8 @@ type Times struct {
 	// stays at a silent node, so that the call can reach another one. Retry is the
 	// pause after a call has failed.
 	Timeout, Retry time.Duration
+	// MaxRetry is the limit to which that pause grows while heartbeats are denied.
+	MaxRetry time.Duration
 	// Lasts is the time from sending a heartbeat to the deadline that it earns. The
 	// rest of the TTL is the safety margin.
 	Lasts time.Duration
@@ -76,6 +78,7 @@ func Of(ttl time.Duration) Times {
 		Delay:    interval / 10,
 		Timeout:  max(ttl/2, 3*time.Second),
 		Retry:    min(ttl/20, 250*time.Millisecond),
+		MaxRetry: ttl / 20,
 		Lasts:    ttl - margin,
 		Check:    margin / 2,
 		Poll:     ttl / 6,
