@@ -120,8 +120,8 @@ func TestDeniedHeartbeatsSlowDown(t *testing.T) {
 		g, _ := span(t, s)
 		c.isRevoked.Store(true)
 		synctest.Sleep(time.Hour)
-		if n := c.denials.Load(); n > 3600 {
-			t.Errorf("%d denials in an hour", n)
+		if n := c.denials.Load(); n > 3600 || len(g.pending) > 0 {
+			t.Errorf("%d denials in an hour, of which %d are remembered", n, len(g.pending))
 		}
 		c.isRevoked.Store(false)
 		synctest.Sleep(7 * time.Second)
