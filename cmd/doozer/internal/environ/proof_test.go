@@ -235,3 +235,15 @@ func TestNoSecondUndo(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+// A job that succeeds only with the previous variables has failed.
+func TestJobThatGoesBackFails(t *testing.T) {
+	f := newFleet(t, allRights)
+	f.start()
+	f.settle(1)
+	f.set("/env/V", "bad")
+	f.until("stopped here", f.locks)
+	clitest.Step{
+		Line: `exec /env -- sh -c 'echo $V; [ $V != bad ] || exit 7'`, Status: 7, Stdout: "bad\n1\n", Stderr: ".*previous variables.*",
+	}.Check(t, program, f.key)
+}
