@@ -120,8 +120,11 @@ func TestDeniedHeartbeatsSlowDown(t *testing.T) {
 		g, _ := span(t, s)
 		c.isRevoked.Store(true)
 		synctest.Sleep(time.Hour)
-		if n := c.denials.Load(); n > 3600 || len(g.pending) > 0 {
-			t.Errorf("%d denials in an hour, of which %d are remembered", n, len(g.pending))
+		g.mu.Lock() // orders this read before the next heartbeat, which takes the mutex first
+		remembered := len(g.pending)
+		g.mu.Unlock()
+		if n := c.denials.Load(); n > 3600 || remembered > 0 {
+			t.Errorf("%d denials in an hour, of which %d are remembered", n, remembered)
 		}
 		c.isRevoked.Store(false)
 		synctest.Sleep(7 * time.Second)
