@@ -42,8 +42,8 @@ const (
 // copyTest is the state of TestArchiveCopy.
 type copyTest struct {
 	*stage
-	// The commands of the page.
-	upload, download, verify, restore string
+	// The commands of the page. restore downloads and verifies the copy first.
+	upload, restore string
 	// onUpload is called in the middle of each upload. If it returns true, the upload breaks off.
 	onUpload atomic.Pointer[func() bool]
 
@@ -138,7 +138,7 @@ func newCopyTest(t *testing.T) *copyTest {
 	c.write("etc/doozer/rclone.conf", rcloneConfig(t, c.startStorage()))
 	r := c.open("Copy the archive to object storage", "de6067969417cb7f4733b084475ba944", fmt.Sprintf("%x", self.ClusterID))
 	c.setup += r.commands[0] + "\n"
-	c.upload, c.download, c.verify, c.restore = r.commands[1], r.commands[3], r.commands[4], r.commands[5]
+	c.upload, c.restore = r.commands[1], r.commands[3]
 	const createBucket = "echo x | RCLONE_CONFIG_OFFSITE_NO_CHECK_BUCKET=false rclone rcat --low-level-retries 1 offsite:doozer/probe"
 	c.until("stored", c.output(createBucket+" && echo stored"))
 	c.run("rclone deletefile offsite:doozer/probe")
@@ -325,7 +325,7 @@ func (c *copyTest) stamp() time.Time {
 // It returns its last rev.
 func (c *copyTest) checkBucket(complete time.Time) int64 {
 	c.t.Helper()
-	c.runAll([]string{"rm -rf archive data", c.download, c.verify, c.restore})
+	c.runAll([]string{"rm -rf archive data", c.restore})
 	got := c.lastRange("archive").To
 	if _, want := c.lastWrite(complete); got < want {
 		c.t.Errorf("the copy ends at rev %d, but its stamp promises rev %d", got, want)

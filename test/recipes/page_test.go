@@ -16,7 +16,7 @@ var replacedDirs = []string{"/etc/", "/run/", "/var/lib/"}
 // recipe is a section of the page.
 type recipe struct {
 	files    map[string]string // contents of the files that the section shows, by name
-	commands []string          // the lines that begin with "$ ", in order
+	commands []string          // the lines that begin with "$ ", in order; one that ends with && includes the next
 }
 
 // fileName matches the end of the line before a code block that shows a file.
@@ -48,6 +48,8 @@ func readRecipe(t *testing.T, text, title string) recipe {
 		case inBlock && isCommand:
 			file = "" // the text before the block has only ended with a name
 			r.commands = append(r.commands, strings.TrimSpace(command))
+		case inBlock && len(r.commands) > 0 && strings.HasSuffix(last, " &&\n"):
+			r.commands[len(r.commands)-1] += " " + strings.TrimSpace(line)
 		}
 		if line != "\n" {
 			last = line
