@@ -5,8 +5,11 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
@@ -42,8 +45,30 @@ type fakeOperator struct {
 	err error
 }
 
-func (o fakeOperator) Wish(context.Context, *doozerpb.WishRequest) (*doozerpb.WishResponse, error) {
+// errNoReply makes a fakeOperator wait until its caller has given up.
+var errNoReply = errors.New("no reply")
+
+func (o fakeOperator) Wish(ctx context.Context, _ *doozerpb.WishRequest) (*doozerpb.WishResponse, error) {
+	if o.err == errNoReply {
+		<-ctx.Done()
+	}
 	return &doozerpb.WishResponse{Rev: 7}, o.err
+}
+
+// openWithOperators returns a client of nodes that each return their error for membership
+// requests. The first node is the leader.
+func openWithOperators(t *testing.T, errs ...error) *Client {
+	c := newCluster(t, len(errs))
+	for i, err := range errs {
+		n := c.nodes[i]
+		n.kill()
+		n.lis = &fakeListener{Listener: network.ListenAt(n.addr())}
+		n.srv = grpc.NewServer()
+		doozerpb.RegisterDoozerServer(n.srv, &fakeService{n: n})
+		doozerpb.RegisterOperatorServer(n.srv, fakeOperator{err: err})
+		go n.srv.Serve(n.lis)
+	}
+	return c.open(t)
 }
 
 // TestWishOutcome checks that a membership request with an unknown outcome is
@@ -52,6 +77,7 @@ func (o fakeOperator) Wish(context.Context, *doozerpb.WishRequest) (*doozerpb.Wi
 func TestWishOutcome(t *testing.T) {
 	unknown := rpcNodeError(doozerpb.Code_UNKNOWN_OUTCOME, 0)
 	noQuorum := rpcNodeError(doozerpb.Code_NO_QUORUM, 0)
+	broken := status.Error(codes.Unavailable, "error reading from server: EOF")
 	for _, tt := range []struct {
 		first, second error
 		want          error
@@ -61,21 +87,34 @@ func TestWishOutcome(t *testing.T) {
 		{unknown, noQuorum, ErrUnknownOutcome},
 		{noQuorum, unknown, ErrUnknownOutcome},
 		{noQuorum, noQuorum, ErrNoQuorum},
+		{broken, nil, nil},
+		{broken, noQuorum, ErrUnknownOutcome},
+		{broken, rpcNodeError(doozerpb.Code_BAD_REQUEST, 0), ErrUnknownOutcome},
+		{noQuorum, broken, ErrUnknownOutcome},
+		{rpcNodeError(doozerpb.Code_INTERNAL, 0), noQuorum, ErrUnknownOutcome},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c := newCluster(t, 2)
-			for i, err := range []error{tt.first, tt.second} { // the first node is the leader
-				n := c.nodes[i]
-				n.kill()
-				n.lis = &fakeListener{Listener: network.ListenAt(n.addr())}
-				n.srv = grpc.NewServer()
-				doozerpb.RegisterDoozerServer(n.srv, &fakeService{n: n})
-				doozerpb.RegisterOperatorServer(n.srv, fakeOperator{err: err})
-				go n.srv.Serve(n.lis)
-			}
-			rev, err := c.open(t).WishMembers(t.Context(), MembersWish{Remove: "c"})
+			rev, err := openWithOperators(t, tt.first, tt.second).WishMembers(t.Context(), MembersWish{Remove: "c"})
 			if !errors.Is(err, tt.want) || (err == nil) != (rev == 7) || tt.want == ErrUnknownOutcome && errors.Is(err, ErrNoQuorum) {
 				t.Errorf("%v, then %v: rev %d, %v", tt.first, tt.second, rev, err)
+			}
+		})
+	}
+}
+
+// A membership request whose context ends before the reply may have been stored.
+func TestWishWithoutReply(t *testing.T) {
+	for _, cause := range []error{context.Canceled, context.DeadlineExceeded} {
+		synctest.Test(t, func(t *testing.T) {
+			cl := openWithOperators(t, errNoReply, errNoReply)
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+			defer cancel()
+			if cause == context.Canceled {
+				time.AfterFunc(time.Second, cancel)
+			}
+			_, err := cl.WishMembers(ctx, MembersWish{Remove: "c"})
+			if !errors.Is(err, ErrUnknownOutcome) || !errors.Is(err, cause) || errors.Is(err, ErrUnreachable) {
+				t.Errorf("%v, want an unknown outcome after %v", err, cause)
 			}
 		})
 	}
