@@ -1,6 +1,10 @@
-package livestate
+package livestate_test
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/doozer-store/doozer/internal/format/livestate"
+)
 
 func TestWebOwner(t *testing.T) {
 	for session, want := range map[string]string{
@@ -12,7 +16,7 @@ func TestWebOwner(t *testing.T) {
 		`{"by":"a","ttl_ms":15000}`:  "",
 		`{"by":"a","epoch":1} extra`: "",
 	} {
-		if got := WebOwner([]byte(session)); got != want {
+		if got := livestate.WebOwner([]byte(session)); got != want {
 			t.Errorf("WebOwner(%s) = %q, want %q", session, got, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package registry_test
+package integration
 
 import (
 	"context"
@@ -13,8 +13,6 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/test/child"
 )
-
-func TestMain(m *testing.M) { child.Main(m, map[string]func(){"instance": instance}) }
 
 // instance joins with a short TTL and prints the number of instances after each
 // change.

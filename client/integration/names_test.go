@@ -1,4 +1,4 @@
-package client_test
+package integration
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/nameserver"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/boot"
+	"github.com/doozer-store/doozer/test/child"
 )
 
 // nameServer replaces the machine's DNS resolver in a test.
@@ -37,7 +38,7 @@ func TestMain(m *testing.M) {
 		}
 		return new(net.Dialer).DialContext(ctx, "udp", *addr)
 	}}
-	m.Run()
+	child.Main(m, map[string]func(){"instance": instance})
 }
 
 func startNameServer(t *testing.T) *nameServer {

@@ -1,4 +1,4 @@
-package owned_test
+package integration
 
 import (
 	"fmt"
@@ -48,10 +48,10 @@ func TestSweepWithFewRights(t *testing.T) {
 			doozertest.Run(t, o, func(t *testing.T, c *doozertest.Cluster) {
 				admin := c.Client()
 				key := addIdentity(t, c, tc.rule)
-				dead, deadSession := startProgram(t, c, key)
+				dead, deadSession := startOwner(t, c, key)
 				leftover := tc.use(t, deadSession, 1)
 				dead.Close()
-				_, live := startProgram(t, c, key)
+				_, live := startOwner(t, c, key)
 				kept := tc.use(t, live, 2)
 
 				const sweeps = 5 * time.Minute
@@ -87,7 +87,7 @@ func addIdentity(t *testing.T, c *doozertest.Cluster, rule string) string {
 	return path
 }
 
-func startProgram(t *testing.T, c *doozertest.Cluster, key string) (*client.Client, *session.Session) {
+func startOwner(t *testing.T, c *doozertest.Cluster, key string) (*client.Client, *session.Session) {
 	db, err := client.Open(t.Context(), key, client.WithDialOptions(grpc.WithContextDialer(c.Dial)))
 	must(t, err)
 	s, err := session.Open(t.Context(), db, session.Anonymous())
