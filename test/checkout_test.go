@@ -13,7 +13,6 @@ func TestCheckoutOnWindows(t *testing.T) {
 	if _, err := os.Stat("../.git"); err != nil {
 		t.Skip("this tree is not a git checkout")
 	}
-	readPage(t, ".gitattributes") // for the cache of go test
 	changed := inTree(t, `git -c core.autocrlf=false -c core.eol=lf checkout-index -a --prefix="$1/unix/"
 		git -c core.autocrlf=true -c core.eol=crlf checkout-index -a --prefix="$1/windows/"
 		cd "$1"

@@ -20,7 +20,6 @@ import (
 // TestLicenses checks packaging/licenses against the modules that the linker has recorded.
 func TestLicenses(t *testing.T) {
 	dir := programs.Dir(t)
-	readPage(t, "packaging/licenses") // for the cache of go test
 	checkLicenses(t, inTree(t, "packaging/licenses"), dir)
 
 	for file, want := range map[string]string{
@@ -96,6 +95,7 @@ func checkLicenses(t *testing.T, text []byte, dir string) {
 // inTree runs a script at the top of the tree, and returns its output.
 func inTree(t *testing.T, script string, args ...string) []byte {
 	t.Helper()
+	programs.DependOn(t, "..")
 	cmd := exec.Command("bash", append([]string{"-ec", script, "bash"}, args...)...)
 	cmd.Dir = ".."
 	cmd.Stderr = t.Output()

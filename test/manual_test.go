@@ -16,6 +16,7 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 // readPage returns the text of a page. Its path is relative to the top of the tree.
@@ -42,6 +43,7 @@ func goCode(t *testing.T, page string, n int) string {
 // against a cluster.
 func compile(t *testing.T, code string, c *doozertest.Cluster) *exec.Cmd {
 	t.Helper()
+	programs.DependOn(t, "..")
 	program := filepath.Join(t.TempDir(), "main")
 	if err := os.WriteFile(program+".go", []byte(code), 0o644); err != nil {
 		t.Fatal(err)
@@ -67,6 +69,7 @@ func TestGoPage(t *testing.T) {
 // TestElectionOnGoPage runs the election in docs/go.md with the page's own test.
 func TestElectionOnGoPage(t *testing.T) {
 	need.Tier(t, need.Long)
+	programs.DependOn(t, "..")
 	dir := t.TempDir()
 	args := []string{"test", "-v"}
 	for i, name := range []string{"main.go", "main_test.go"} {

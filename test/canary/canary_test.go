@@ -15,6 +15,7 @@ import (
 
 	"github.com/doozer-store/doozer/drill"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 // TestPatchesFit checks, without building anything, that every patch applies and that its tests or
@@ -41,6 +42,7 @@ func TestPatchesFit(t *testing.T) {
 // the tests have deadlines.
 func TestCanaries(t *testing.T) {
 	need.Tier(t, need.Long)
+	programs.DependOn(t, top)
 	canaries := load(t)
 	caught := 0
 	for _, c := range canaries {
@@ -66,6 +68,7 @@ func TestCanaries(t *testing.T) {
 // TestControls checks that the same tests and drills pass without a patch.
 func TestControls(t *testing.T) {
 	need.Tier(t, need.Long)
+	programs.DependOn(t, top)
 	controls := map[string]canary{} // by drill or package
 	for _, c := range load(t) {
 		name := cmp.Or(c.drill, c.pkg)

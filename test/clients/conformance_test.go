@@ -74,6 +74,7 @@ func startSite(t *testing.T, options fields) *site {
 	t.Helper()
 	dir := programs.Dir(t)
 	programs.Path(t, "test/clients/godriver") // actors find it in dir
+	programs.DependOn(t, ".", "../../clients")
 	s := &site{programs: dir, dir: t.TempDir(), keys: options["keys"] != "", grows: options["grows"] != ""}
 	s.Cluster = testbed.Start(t, testbed.Options{
 		Binary: filepath.Join(dir, "doozerd"), Dir: s.dir, Keys: s.keys, NoStart: true, Proxy: options["links"] != "",

@@ -38,6 +38,7 @@ func TestJavaScriptRecipes(t *testing.T) {
 func runNodeTests(t *testing.T, pattern string, limit time.Duration) {
 	need.NoRace(t, "its programs run in other processes")
 	need.Program(t, "node")
+	programs.DependOn(t, jsDir, "../../docs")
 	t.Parallel()
 	s := startSite(t, fields{"nodes": "1"})
 	files, _ := filepath.Glob(jsDir + "/test/" + pattern) // the pattern is valid
@@ -60,6 +61,7 @@ func runNodeTests(t *testing.T, pattern string, limit time.Duration) {
 func TestJest(t *testing.T) {
 	need.Tier(t, need.Long)
 	need.Program(t, "npm")
+	programs.DependOn(t, "../..")
 	t.Parallel()
 	root, err := filepath.Abs("../..")
 	if err != nil {

@@ -16,6 +16,7 @@ func TestPackages(t *testing.T) {
 	need.Tier(t, need.All)
 	needPython(t)
 	need.Program(t, "npm")
+	programs.DependOn(t, "../..")
 	t.Parallel()
 	root, err := filepath.Abs("../..")
 	if err != nil {

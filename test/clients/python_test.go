@@ -5,11 +5,9 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"io/fs"
 	"math/rand/v2"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -28,18 +26,7 @@ func needPython(t *testing.T) {
 	t.Helper()
 	need.NoRace(t, "its programs run in other processes")
 	need.Program(t, interpreter)
-	// The cache of go test knows only the files that this process has looked at.
-	for _, dir := range []string{"python", "../../clients/python", "../../examples/python"} {
-		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-			if err == nil && filepath.Ext(path) == ".py" {
-				_, err = os.Stat(path)
-			}
-			return err
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
+	programs.DependOn(t, "python", "../../clients/python", "../../examples/python")
 }
 
 // TestPython runs the tests in clients/python, which include those of examples/python.

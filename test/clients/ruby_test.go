@@ -51,10 +51,7 @@ func TestRuby(t *testing.T) {
 
 func generateRubyStubs(t *testing.T) string {
 	t.Helper()
-	// The cache of go test knows only the files that this process has looked at.
-	if _, err := os.ReadDir(rubyExample); err != nil {
-		t.Fatal(err)
-	}
+	programs.DependOn(t, rubyExample)
 	page, err := os.ReadFile(rubyExample + "/README.md")
 	if err != nil {
 		t.Fatal(err)

@@ -161,7 +161,7 @@ func TestStalledWatcher(t *testing.T) {
 	}
 	after := peak("/stall")
 	t.Logf("%d stalled watchers, %d MiB written: RSS %d MiB at most before, %d MiB after", watchers, written>>20, before>>20, after>>20)
-	if !programs.Raced && after-before > bound {
+	if !programs.Raced() && after-before > bound {
 		t.Errorf("RSS grew by %d MiB; the bound is %d MiB", (after-before)>>20, bound>>20)
 	}
 }

@@ -114,6 +114,7 @@ func runIsolated(t *testing.T) {
 	need.Program(t, "rclone")
 	rclone := strings.TrimSpace(shell(t, "command -v rclone"))
 	login := programs.Login(t)
+	programs.DependOn(t, "../..")
 	dist := os.Getenv(distEnv)
 	if dist == "" {
 		dist = t.TempDir()

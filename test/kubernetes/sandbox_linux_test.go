@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 // oldRelease is the commit of version 0.9.0.
@@ -22,6 +23,7 @@ var baseImage = flag.String("base-image", "", "`file` with a Debian system; the 
 
 // enterSandbox runs the test again in a sandbox.
 func enterSandbox(t *testing.T) {
+	programs.DependOn(t, "../..")
 	cache, err := os.UserCacheDir()
 	check(t, err)
 	installed := cache + "/doozer-test/kubernetes" // see the script install

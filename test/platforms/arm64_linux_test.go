@@ -39,6 +39,7 @@ func run(t *testing.T, cmd *exec.Cmd) string {
 
 // emulated builds a program for arm64, and returns a script that runs it.
 func emulated(t *testing.T, name string) string {
+	programs.DependOn(t, "../..")
 	program := filepath.Join(t.TempDir(), name)
 	build := exec.Command("go", "build", "-o", program, "../../cmd/"+name)
 	build.Env = append(os.Environ(), "GOARCH=arm64", "CGO_ENABLED=0")

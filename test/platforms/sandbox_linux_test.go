@@ -13,6 +13,7 @@ import (
 
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 const (
@@ -46,6 +47,7 @@ func inSandbox(t *testing.T, f func(*testing.T)) {
 }
 
 func startSandbox(t *testing.T) {
+	programs.DependOn(t, "../..")
 	cache, err := os.UserCacheDir()
 	check(t, err)
 	t.Setenv("PATH", cache+"/doozer-test/recipes/bin:"+os.Getenv("PATH")) // see test/recipes/install

@@ -8,6 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 // TestArchiveCopyToDirectory checks the guards of the copy's script. Each failed run must leave
@@ -15,6 +16,7 @@ import (
 func TestArchiveCopyToDirectory(t *testing.T) {
 	need.Tier(t, need.Long)
 	need.Program(t, "rclone")
+	programs.DependOn(t, "../../packaging/systemd")
 	s := newStageFor(t, "backup.md", testbed.Options{Nodes: 1})
 	script, err := filepath.Abs("../../packaging/systemd/doozer-archive-copy")
 	if err != nil {

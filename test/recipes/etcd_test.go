@@ -12,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 // etcdExamples is the page with the recipes for further programs, relative to docs.
@@ -111,6 +112,7 @@ func TestEtcdctl(t *testing.T) {
 // 9000 long keys, and deletes them in one request. Its verdict on speed is only printed.
 func TestEtcdCheckPerf(t *testing.T) {
 	s := newEtcdStage(t)
+	programs.DependOn(t, "../etcd")
 	s.useAdmin()
 	build := exec.Command("go", "build", "-C", "../etcd", "-o", filepath.Join(s.dir, "bin/etcdctl"), "go.etcd.io/etcd/etcdctl/v3")
 	if out, err := build.CombinedOutput(); err != nil {

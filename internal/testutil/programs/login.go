@@ -2,6 +2,7 @@ package programs
 
 import (
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -13,7 +14,13 @@ import (
 func Login(t testing.TB) string {
 	t.Helper()
 	need.Tier(t, need.Long)
-	cmd := exec.Command("sh", "-c", `"$(dirname "$(go env GOMOD)")/test/login/install"`)
+	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
+	if err != nil {
+		t.Fatalf("go list: %v", err)
+	}
+	dir := filepath.Join(strings.TrimSpace(string(root)), "test/login")
+	DependOn(t, dir)
+	cmd := exec.Command(filepath.Join(dir, "install"))
 	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
 	if err != nil {

@@ -7,6 +7,9 @@
 //	DOOZER_TEST_BIN=path     use this doozerd
 //	DOOZER_TEST_CLIENT=path  use this doozer
 //	GOFLAGS                  as for any go build; canaries pass -overlay
+//
+// go test runs a test again if a source of its programs has changed. It ignores files outside the
+// module, so pass -count=1 if a variable names a program there.
 package programs
 
 import (
@@ -24,7 +27,7 @@ import (
 const module = "github.com/doozer-store/doozer/"
 
 // Raced reports whether the programs are built with the race detector.
-var Raced = os.Getenv("DOOZER_TEST_RACE") == "1"
+func Raced() bool { return os.Getenv("DOOZER_TEST_RACE") == "1" }
 
 // replacements names the variable that replaces a program.
 var replacements = map[string]string{"cmd/doozerd": "DOOZER_TEST_BIN", "cmd/doozer": "DOOZER_TEST_CLIENT"}
@@ -89,18 +92,21 @@ func build(pkg, bin string) error {
 		if err != nil {
 			return err
 		}
+		if _, err := os.Stat(given); err != nil { // also for the cache of go test
+			return err
+		}
 		return os.Symlink(given, bin)
 	}
 	// Unlike go build, go run keeps programs in the build cache, so that only the first
 	// package of a test run links them. With -exec, it runs "cp PROGRAM bin".
 	args := []string{"run", "-exec", "cp"}
-	if Raced {
+	if Raced() {
 		args = append(args, "-race")
 	}
 	if out, err := exec.Command("go", append(args, module+pkg, bin)...).CombinedOutput(); err != nil {
 		return fmt.Errorf("building %s: %w\n%s", pkg, err, out)
 	}
-	return nil
+	return dependOnProgram(pkg)
 }
 
 // Remove deletes the programs. Call it after all tests.
