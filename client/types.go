@@ -84,9 +84,12 @@ type Self struct {
 type Rights struct {
 	// Readable has the widest directories that it may read. "/" is the whole store.
 	Readable []string
+	// ReadGlobs has the globs of its rule's read lines, such as /app/env/*, which covers no whole
+	// directory.
+	ReadGlobs []string
 	// Writable has the globs of the files that it may write, and so also read.
 	Writable []string
-	// Excepted has the globs of the files that both exclude, with all files below them.
+	// Excepted has the globs of the files that the other lists exclude, with all files below them.
 	Excepted []string
 }
 

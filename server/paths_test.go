@@ -86,6 +86,9 @@ func withoutHeaders(r *doozerpb.Response) *doozerpb.Response {
 		}
 		return true
 	})
+	if rev := r.GetRev(); rev != nil {
+		rev.Time = 0
+	}
 	return r
 }
 

@@ -213,7 +213,8 @@ func (s *Server) self(who access.Caller, withRights bool) (*doozerpb.SelfRespons
 	}
 	if withRights {
 		res.Rights = &doozerpb.Rights{
-			Readable: permit.ReadableDirs(), Writable: permit.WritableGlobs(), Excepted: strings.Fields(permit.Exceptions()),
+			Readable: permit.ReadableDirs(), ReadGlobs: permit.ReadGlobs(),
+			Writable: permit.WritableGlobs(), Excepted: strings.Fields(permit.Exceptions()),
 		}
 	}
 	return res, nil

@@ -1,4 +1,4 @@
-package election
+package election_test
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	. "github.com/doozer-store/doozer/client/election"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"

@@ -1,4 +1,4 @@
-package flags
+package flags_test
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	. "github.com/doozer-store/doozer/client/flags"
+	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/test/child"
 )
 
@@ -113,4 +115,19 @@ func TestProcesses(t *testing.T) {
 	list[1].Expect("read-only true")  // not connected yet
 	list[1].Expect("read-only false") // connected again
 	change("on", 2)
+}
+
+// A local copy without a header still serves. Release 0.8.0 has written the one in testdata.
+func TestSnapshotWithoutHeader(t *testing.T) {
+	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
+		c.Nodes()[0].Stop()
+		f, err := Open(t.Context(), c.Client(client.WithoutWait()), "web", Config{Snapshot: "testdata/copy-0.8.0"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		if n, s := f.Int("n", 1).Get(), f.String("s", "").Get(); n != 7 || s != "\xff" {
+			t.Errorf("n is %d, and s is %q", n, s)
+		}
+	})
 }

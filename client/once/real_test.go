@@ -1,4 +1,4 @@
-package once
+package once_test
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	. "github.com/doozer-store/doozer/client/once"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/test/child"
 )

@@ -1,4 +1,4 @@
-package ring
+package ring_test
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	. "github.com/doozer-store/doozer/client/ring"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
@@ -40,7 +41,7 @@ func TestLiveFollows(t *testing.T) {
 		rev := edit(t, c, "cache", func(f *File) error { return f.SetValue("b", fmt.Sprint("b:", i), "") })
 		want = append(want, rev)
 		r := wait(t, l, rev)
-		if r.Node("b").Addr != fmt.Sprint("b:", i) || &r.first[0] != &before.first[0] {
+		if r.Node("b").Addr != fmt.Sprint("b:", i) || !r.SharesTable(before) {
 			t.Errorf("epoch %d: %+v; a new address should use the same table", rev, r.Node("b"))
 		}
 	}
@@ -158,7 +159,7 @@ func TestLiveRefs(t *testing.T) {
 		<-changed
 		poll.Until(t, fmt.Sprint("text ", i), func() bool { return addr("G2") == want })
 	}
-	set(t, c, "/redis/G2/master", strings.Repeat("x", maxRefText+1))
+	set(t, c, "/redis/G2/master", strings.Repeat("x", MaxRefText+1))
 	poll.Until(t, "a text that is too long is reported", func() bool { err := l.Status().Err; return err != nil && strings.Contains(err.Error(), "G2") })
 	if addr("G2") != "" || l.Epoch() != epoch {
 		t.Errorf("%.100q, epoch %d", addr("G2"), l.Epoch())
@@ -196,7 +197,7 @@ func TestStartWithoutStore(t *testing.T) {
 	if st.Epoch != rev || st.Saved.IsZero() || st.Err != nil {
 		t.Errorf("%+v", st)
 	}
-	for _, key := range testKeys(1000) {
+	for _, key := range KeysForTest(1000) {
 		if l.Ring().Get(key) != want.Get(key) {
 			t.Fatalf("%s is at %s, want %s", key, l.Ring().Get(key), want.Get(key))
 		}
@@ -206,8 +207,7 @@ func TestStartWithoutStore(t *testing.T) {
 	next := edit(t, other, "cache", func(f *File) error { return f.Add("d", Spec{Addr: "d:1"}) })
 	wait(t, l, next)
 	l.Close()
-	var saved savedRing
-	if err := l.cache.Read(&saved); err != nil || saved.Epoch != next {
+	if saved, err := l.SavedEpoch(); err != nil || saved != next {
 		t.Errorf("the copy is %+v, %v", saved, err)
 	}
 	// A copy of another ring is ignored.

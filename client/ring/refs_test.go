@@ -1,10 +1,11 @@
-package ring
+package ring_test
 
 import (
 	"errors"
 	"strings"
 	"testing"
 
+	. "github.com/doozer-store/doozer/client/ring"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
@@ -25,8 +26,8 @@ func TestAddress(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]error{
-		"\xff": errRefText, strings.Repeat("x", maxRefText+1): errRefText, `{"addr":`: errRefJSON, `{"addr":7}`: errRefJSON,
-		`{"state":"running"}`: errRefJSON, `{}`: errRefJSON, `{"addr":"a"} x`: errRefJSON,
+		"\xff": ErrRefText, strings.Repeat("x", MaxRefText+1): ErrRefText, `{"addr":`: ErrRefJSON, `{"addr":7}`: ErrRefJSON,
+		`{"state":"running"}`: ErrRefJSON, `{}`: ErrRefJSON, `{"addr":"a"} x`: ErrRefJSON,
 	} {
 		if got, err := Address([]byte(text)); got != "" || !errors.Is(err, want) {
 			t.Errorf("%.80q is at %q, %v, want %v", text, got, err, want)
@@ -58,7 +59,7 @@ func TestLiveRegister(t *testing.T) {
 		poll.Until(t, step.register, func() bool { return l.Ring().Node("G1").Addr == step.want })
 	}
 	set(t, c, "/redis/g1/master", "{")
-	poll.Until(t, "the invalid register is reported", func() bool { return errors.Is(l.Status().Err, errRefJSON) })
+	poll.Until(t, "the invalid register is reported", func() bool { return errors.Is(l.Status().Err, ErrRefJSON) })
 	if addr := l.Ring().Node("G1").Addr; addr != "" {
 		t.Errorf("an invalid register has the address %q", addr)
 	}

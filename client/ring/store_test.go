@@ -1,4 +1,4 @@
-package ring
+package ring_test
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	. "github.com/doozer-store/doozer/client/ring"
 	"github.com/doozer-store/doozer/doozertest"
 )
 

@@ -137,3 +137,33 @@ func TestReact(t *testing.T) {
 		}
 	})
 }
+
+func TestRecentOutage(t *testing.T) {
+	run(t, func(t *testing.T, fresh *Tracker, m *majority) {
+		// serve lets d pass. An outage lasts until the next request, so its length is not exact.
+		serve := func(d, want time.Duration) {
+			t.Helper()
+			m.set(0, nil)
+			synctest.Sleep(d)
+			if got := fresh.RecentOutage(); got < want || got > want+want/5 {
+				t.Errorf("the recent outage is %v, want %v", got, want)
+			}
+		}
+		fail := func(d time.Duration) {
+			m.set(0, errors.New("no leader"))
+			synctest.Sleep(d)
+		}
+		serve(time.Minute, 0)
+		fail(time.Minute)
+		serve(time.Second, time.Minute)
+		fail(30 * time.Second)
+		if got := fresh.RecentOutage(); got < time.Minute {
+			t.Errorf("during a second outage, the first one counts for %v", got)
+		}
+		serve(time.Second, 90*time.Second)
+		serve(recoveryTime-2*time.Second, 90*time.Second)
+		serve(3*time.Second, 0)
+		fail(20 * time.Second)
+		serve(time.Second, 20*time.Second)
+	})
+}

@@ -17,7 +17,7 @@ import (
 
 // etcdKeys checks that people see keys and callers.
 func (w *world) etcdKeys() {
-	c := startCluster(w.t, doozertest.Options{Keys: true, Etcd: true})
+	c := doozertest.Start(w.t, doozertest.Options{Keys: true, Etcd: true})
 	w = newWorld(w.browser, c)
 	w.set("/ctl/access/ann", "write /etcd/**\ntoken "+access.HashToken("ann")+"\n")
 	w.set("/ctl/access/bob", "admin\ntoken "+access.HashToken("bob")+"\n")

@@ -44,7 +44,7 @@ const editAll = `(async () => {
 func TestCostOfTable(t *testing.T) {
 	need.Tier(t, need.Long)
 	const rounds = 5
-	w := newWorld(openBrowser(t), startCluster(t, doozertest.Options{}))
+	w := newWorld(openBrowser(t), doozertest.Start(t, doozertest.Options{}))
 	for _, files := range []int{200, 2000} {
 		dir := fmt.Sprint("/files", files)
 		times := map[string][]float64{}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"time"
 
@@ -22,8 +23,13 @@ const (
 	maxSweepers = 10_000
 )
 
+// Walker is the part of a store that List uses.
+type Walker interface {
+	Walk(ctx context.Context, glob string, opts ...client.ReadOption) iter.Seq2[client.File, error]
+}
+
 // List returns the files that match glob, in order of their paths.
-func List(ctx context.Context, st client.Source, glob string, opts ...client.ReadOption) (files []client.File, err error) {
+func List(ctx context.Context, st Walker, glob string, opts ...client.ReadOption) (files []client.File, err error) {
 	for f, err := range st.Walk(ctx, glob, opts...) {
 		if err != nil {
 			return nil, err

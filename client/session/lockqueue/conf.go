@@ -98,7 +98,7 @@ func ReadConf(ctx context.Context, st session.Store, name string) (Conf, error) 
 	return conf, err
 }
 
-func readConf(ctx context.Context, st session.Store, name string, opts ...client.ReadOption) (conf Conf, rev int64, err error) {
+func readConf(ctx context.Context, st session.Reader, name string, opts ...client.ReadOption) (conf Conf, rev int64, err error) {
 	if err := checkName(name); err != nil {
 		return Conf{}, 0, err
 	}

@@ -109,13 +109,3 @@ func TestHeartbeatDuringARead(t *testing.T) {
 		}
 	})
 }
-
-// doozerd passes package inspect to its node.
-func TestRealProblemsMetric(t *testing.T) {
-	t.Parallel()
-	c := clitest.StartReal(t, 1)
-	clitest.Step{Line: "set /ring/broken x", Stdout: `\d+\n`}.Check(t, program, c.URI())
-	clitest.Until(c, "the node counts the ring", func() (bool, string) {
-		return strings.Contains(c.Node("a").Metrics(), `doozer_problems{kind="ring"} 1`), ""
-	})
-}

@@ -1,7 +1,6 @@
-package webui_test
+package boot_test
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -21,28 +20,23 @@ import (
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/boot"
-	"github.com/doozer-store/doozer/server/boot/webview"
 )
 
-// The tests in this file need no browser. They check /v1/view and doozer_problems in simulated time.
+// The tests in this file check /v1/view and doozer_problems in simulated time.
 
-// slowSource counts the reads of a node, and makes each take some time.
-type slowSource struct {
-	inspect.WebSource
-	delay         time.Duration
-	views, counts atomic.Int32
+// slowReads returns options with which a node counts its reads of views and problems, and makes each take
+// some time.
+func slowReads(o doozertest.Options, delay time.Duration, reads *atomic.Int32) doozertest.Options {
+	return wrapReads(o, func(st inspect.Store) inspect.Store {
+		reads.Add(1)
+		time.Sleep(delay)
+		return st
+	})
 }
 
-func (s *slowSource) View(ctx context.Context, st webview.Store, view, path string, rev int64, now time.Time) (any, error) {
-	s.views.Add(1)
-	time.Sleep(s.delay)
-	return s.WebSource.View(ctx, st, view, path, rev, now)
-}
-
-func (s *slowSource) Count(ctx context.Context, st webview.Store, now time.Time) (map[string]int, error) {
-	s.counts.Add(1)
-	time.Sleep(s.delay)
-	return s.WebSource.Count(ctx, st, now)
+func wrapReads(o doozertest.Options, wrap func(inspect.Store) inspect.Store) doozertest.Options {
+	o.Configure = func(c *boot.Config) { c.WrapViewStore(wrap) }
+	return o
 }
 
 // site is a simulated cluster, whose first node gets the requests.
@@ -52,8 +46,14 @@ type site struct {
 	db *client.Client
 }
 
-func onSite(t *testing.T, o doozertest.Options, source webview.Source, f func(s site)) {
-	o.Configure = func(c *boot.Config) { c.Views, c.NoSweep = source, true }
+func onSite(t *testing.T, o doozertest.Options, f func(s site)) {
+	configure := o.Configure
+	o.Configure = func(c *boot.Config) {
+		c.NoSweep = true
+		if configure != nil {
+			configure(c)
+		}
+	}
 	doozertest.Run(t, o, func(t *testing.T, c *doozertest.Cluster) { f(site{c, t, c.Client()}) })
 }
 
@@ -109,7 +109,7 @@ var allViews = []string{"overview", "locks", "redis", "services", "jobs", "flags
 
 // A view has nothing that its caller may not read, although an admin has just got it.
 func TestRightsOfViews(t *testing.T) {
-	onSite(t, doozertest.Options{Keys: true}, inspect.WebSource{}, func(s site) {
+	onSite(t, doozertest.Options{Keys: true}, func(s site) {
 		s.breakEverything("ours")
 		s.breakEverything("payroll")
 		s.allow("boss", "admin")
@@ -156,7 +156,7 @@ func TestRightsOfViews(t *testing.T) {
 
 // An exception for /ctl hides none of the files of programs.
 func TestViewWithoutCtl(t *testing.T) {
-	onSite(t, doozertest.Options{Keys: true}, inspect.WebSource{}, func(s site) {
+	onSite(t, doozertest.Options{Keys: true}, func(s site) {
 		s.breakEverything("ours")
 		s.allow("ann", "read /**\nexcept /ctl/**")
 		if status, body := s.get("ann", "/v1/view?name=locks"); status != http.StatusOK || !strings.Contains(body, "ours") {
@@ -167,7 +167,7 @@ func TestViewWithoutCtl(t *testing.T) {
 
 // The deletion of a variable leaves no file, so the node finds it in the history.
 func TestViewOfADeletedVariable(t *testing.T) {
-	onSite(t, doozertest.Options{}, inspect.WebSource{}, func(s site) {
+	onSite(t, doozertest.Options{}, func(s site) {
 		s.set("/app/A", "")
 		s.set("/app/B", "")
 		rev, err := s.db.Rev(s.t.Context())
@@ -186,7 +186,7 @@ func TestViewOfADeletedVariable(t *testing.T) {
 }
 
 func TestBadViews(t *testing.T) {
-	onSite(t, doozertest.Options{}, inspect.WebSource{}, func(s site) {
+	onSite(t, doozertest.Options{}, func(s site) {
 		for query, want := range map[string]string{
 			"":                     "no view",
 			"name=none":            "no view",
@@ -207,7 +207,7 @@ func TestBadViews(t *testing.T) {
 
 // A node without a majority shows its last state, in which nobody has died.
 func TestViewWithoutMajority(t *testing.T) {
-	onSite(t, doozertest.Options{Nodes: 3}, inspect.WebSource{}, func(s site) {
+	onSite(t, doozertest.Options{Nodes: 3}, func(s site) {
 		holder, err := session.Open(s.t.Context(), s.db)
 		if err != nil {
 			s.t.Fatal(err)
@@ -247,8 +247,8 @@ func TestLoadOfViews(t *testing.T) {
 		{"wide rights", "read /**\nwrite /team/%d/**", 50 * time.Millisecond},
 		{"narrow rights", "read /lock/%d/**", 2 * time.Millisecond},
 	} {
-		source := &slowSource{delay: tt.delay}
-		onSite(t, doozertest.Options{Keys: true}, source, func(s site) {
+		var reads atomic.Int32
+		onSite(t, slowReads(doozertest.Options{Keys: true}, tt.delay, &reads), func(s site) {
 			for i := range tabs {
 				s.allow(fmt.Sprint("user", i), fmt.Sprintf(tt.rule, i))
 			}
@@ -267,7 +267,7 @@ func TestLoadOfViews(t *testing.T) {
 				})
 			}
 			pages.Wait()
-			if busy := time.Duration(source.views.Load()-1) * tt.delay; busy > time.Since(began)/10 {
+			if busy := time.Duration(reads.Load()-1) * tt.delay; busy > time.Since(began)/10 {
 				s.t.Errorf("%s: busy for %v of %v", tt.name, busy, time.Since(began))
 			}
 		})
@@ -295,10 +295,10 @@ func (s site) problemCounts() string {
 
 // The problems are counted only after a scrape, at most every 15 s, and no scrape waits for that.
 func TestProblemsMetric(t *testing.T) {
-	source := &slowSource{delay: time.Second / 2}
-	onSite(t, doozertest.Options{}, source, func(s site) {
+	var reads atomic.Int32
+	onSite(t, slowReads(doozertest.Options{}, time.Second/2, &reads), func(s site) {
 		synctest.Sleep(time.Minute)
-		if n := source.counts.Load(); n != 0 {
+		if n := reads.Load(); n != 0 {
 			s.t.Errorf("%d counts without a scrape", n)
 		}
 		scrapeFor := func(seconds int) (last string) {
@@ -312,8 +312,8 @@ func TestProblemsMetric(t *testing.T) {
 			}
 			return last
 		}
-		if got, want := scrapeFor(44), "flag=0 job=0 lock=0 queue=0 redis=0 ring=0 rollout=0"; got != want || source.counts.Load() != 3 {
-			s.t.Errorf("%q after %d counts, want %q after 3", got, source.counts.Load(), want)
+		if got, want := scrapeFor(44), "flag=0 job=0 lock=0 queue=0 redis=0 ring=0 rollout=0"; got != want || reads.Load() != 3 {
+			s.t.Errorf("%q after %d counts, want %q after 3", got, reads.Load(), want)
 		}
 		s.breakEverything("payroll")
 		if got, want := scrapeFor(17), "flag=1 job=1 lock=1 queue=1 redis=1 ring=1 rollout=1"; got != want {
@@ -329,7 +329,7 @@ func TestProblemsMetric(t *testing.T) {
 
 // A list that is too long for the node fails alone, and never counts as healthy.
 func TestTooManyFiles(t *testing.T) {
-	onSite(t, doozertest.Options{}, inspect.WebSource{}, func(s site) {
+	onSite(t, doozertest.Options{}, func(s site) {
 		for i := range 33 {
 			s.set(fmt.Sprint("/ring/", i), strings.Repeat(" ", 1<<20-1))
 		}
@@ -346,7 +346,7 @@ func TestTooManyFiles(t *testing.T) {
 
 // More buried jobs than the node reads are still a problem, and hide no other one.
 func TestTooManyJobs(t *testing.T) {
-	onSite(t, doozertest.Options{}, inspect.WebSource{}, func(s site) {
+	onSite(t, doozertest.Options{}, func(s site) {
 		for i := range 31 { // they use up most of what the node reads
 			s.set(fmt.Sprint("/flag/", i), strings.Repeat(" ", 1<<20-1))
 		}

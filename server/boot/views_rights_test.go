@@ -1,36 +1,25 @@
-package webui_test
+package boot_test
 
 import (
 	"context"
 	"iter"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/inspect"
 	"github.com/doozer-store/doozer/doozertest"
-	"github.com/doozer-store/doozer/server/boot/webview"
 	"github.com/doozer-store/doozer/store"
 )
 
 // The tests in this file check the conditions under which callers share the result of a view.
 
-// hookedSource lets a test wrap the reading of a view.
-type hookedSource struct {
-	inspect.WebSource
-	around func(view string, st webview.Store, read func(webview.Store))
-}
-
-func (s *hookedSource) View(ctx context.Context, st webview.Store, view, path string, rev int64, now time.Time) (result any, err error) {
-	s.around(view, st, func(st webview.Store) { result, err = s.WebSource.View(ctx, st, view, path, rev, now) })
-	return result, err
-}
-
 // recorder passes each path and glob that is read to note.
 type recorder struct {
-	webview.Store
+	inspect.Store
 	note func(glob string)
 }
 
@@ -51,49 +40,67 @@ func (r recorder) Log(ctx context.Context, glob string, opts ...client.LogOption
 
 // All who may read the globs of a view share its result. So a view must read nothing else.
 func TestViewsReadOnlyTheirGlobs(t *testing.T) {
-	source := &hookedSource{}
-	onSite(t, doozertest.Options{}, source, func(s site) {
-		reads := map[string]int{}
-		source.around = func(view string, st webview.Store, read func(webview.Store)) {
-			read(recorder{st, func(glob string) {
-				reads[view]++
+	onSite(t, doozertest.Options{}, func(s site) {
+		s.breakEverything("ours")
+		for _, query := range allViews {
+			view, subject, _ := strings.Cut(query, "&path=")
+			reads := 0
+			st := recorder{s.db, func(glob string) {
+				reads++
 				example := strings.NewReplacer("**", "a/b", "*", "a").Replace(glob)
 				matches := func(declared string) bool {
 					g, err := store.CompileGlob(declared)
 					return err == nil && g.Match(example)
 				}
-				if !slices.ContainsFunc(source.Globs(view), matches) {
+				if !slices.ContainsFunc(inspect.ViewGlobs(view), matches) {
 					s.t.Errorf("the view %s reads %s", view, glob)
 				}
-			}})
-		}
-		s.breakEverything("ours")
-		for _, view := range allViews {
-			s.get("", "/v1/view?name="+view)
-		}
-		if len(reads) != len(allViews) {
-			s.t.Errorf("the reads of the views: %v", reads)
+			}}
+			ps, err := inspect.At(s.t.Context(), st, 0, time.Now())
+			if err != nil {
+				s.t.Fatal(err)
+			}
+			ps.View(s.t.Context(), view, subject)
+			if reads == 0 {
+				s.t.Errorf("the view %s reads nothing", view)
+			}
 		}
 	})
 }
 
+// afterWalk calls done after each Walk.
+type afterWalk struct {
+	inspect.Store
+	done func()
+}
+
+func (a afterWalk) Walk(ctx context.Context, glob string, opts ...client.ReadOption) iter.Seq2[client.File, error] {
+	return func(yield func(client.File, error) bool) {
+		defer a.done()
+		a.Store.Walk(ctx, glob, opts...)(yield)
+	}
+}
+
 // A result that was read while a rule was wider for a moment is not shared.
 func TestRuleChangesDuringAView(t *testing.T) {
-	source := &hookedSource{}
-	onSite(t, doozertest.Options{Keys: true}, source, func(s site) {
-		const narrow = "read /ring/ours"
+	const narrow = "read /ring/ours"
+	var widened atomic.Pointer[site] // where the next read has the wide rule
+	o := wrapReads(doozertest.Options{Keys: true}, func(st inspect.Store) inspect.Store {
+		s := widened.Swap(nil)
+		if s == nil {
+			return st
+		}
+		s.allow("ann", "read /**")
+		return afterWalk{st, func() { s.allow("ann", narrow) }}
+	})
+	onSite(t, o, func(s site) {
 		s.breakEverything("payroll")
 		s.allow("ann", narrow)
 		s.allow("bob", narrow)
-		source.around = func(_ string, st webview.Store, read func(webview.Store)) {
-			s.allow("ann", "read /**")
-			read(st)
-			s.allow("ann", narrow)
-		}
+		widened.Store(&s)
 		if _, body := s.get("ann", "/v1/view?name=rings"); !strings.Contains(body, "payroll") {
 			s.t.Fatalf("with the wide rule: %s", body)
 		}
-		source.around = func(_ string, st webview.Store, read func(webview.Store)) { read(st) }
 		if _, body := s.get("bob", "/v1/view?name=rings"); strings.Contains(body, "payroll") {
 			s.t.Errorf("another user has got %s", body)
 		}
