@@ -10,7 +10,7 @@
 //	healthport  the port for load balancers and Prometheus
 //	position    records how much of the history an append-only file has
 //	promise     lets a master continue during an outage of the store
-//	replica     the replica's side of Redis's protocol, which the gate speaks
+//	replica     the client of Redis: commands, and the replication protocol of the gate
 //	stream      parses the commands that a master sends
 //	process     finds and kills the process of a server
 //

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -226,46 +227,72 @@ func (c *Conn) Reply() (string, error) { return c.reply() }
 func (c *Conn) SetDeadline(t time.Time) error { return c.c.SetDeadline(t) }
 
 func (c *Conn) reply() (string, error) {
+	value, err := c.value()
+	return flatten(value), err
+}
+
+// flatten returns a value as text, with newlines between the elements of a list.
+func flatten(value any) string {
+	list, ok := value.([]any)
+	if !ok {
+		text, _ := value.(string) // a null is empty
+		return text
+	}
+	texts := make([]string, len(list))
+	for i, element := range list {
+		texts[i] = flatten(element)
+	}
+	return strings.Join(texts, "\n")
+}
+
+// value reads one reply, as a Result.Value.
+func (c *Conn) value() (any, error) {
 	line, err := c.line()
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	switch {
 	case line == "":
-		return "", fmt.Errorf("%w: an empty line", ErrProtocol)
+		return nil, fmt.Errorf("%w: an empty line", ErrProtocol)
 	case line[0] == '-':
-		return "", ErrorReply(line[1:])
+		return nil, ErrorReply(line[1:])
 	case line[0] == '+' || line[0] == ':':
 		return line[1:], nil
-	case line[0] == '$':
-		n, err := strconv.Atoi(line[1:])
-		if err != nil || n < -1 || n > 16<<20 {
-			return "", fmt.Errorf("%w: %.40q", ErrProtocol, line)
-		}
-		if n < 0 {
-			return "", nil
-		}
+	case line == "$-1" || line == "*-1":
+		return nil, nil
+	}
+	n, err := strconv.Atoi(line[1:])
+	switch {
+	case err != nil || n < 0:
+	case line[0] == '$' && n <= 16<<20:
 		buf := make([]byte, n+2)
 		if _, err := io.ReadFull(c.r, buf); err != nil {
-			return "", err
+			return nil, err
 		}
 		return string(buf[:n]), nil
-	case line[0] == '*':
-		n, err := strconv.Atoi(line[1:])
-		if err != nil || n > maxLine {
-			return "", fmt.Errorf("%w: %.40q", ErrProtocol, line)
-		}
-		var list []string
-		for range n {
-			text, err := c.reply()
-			if err != nil {
-				return "", err
-			}
-			list = append(list, text)
-		}
-		return strings.Join(list, "\n"), nil
+	case line[0] == '*' && n <= maxLine:
+		return c.list(n)
 	}
-	return "", fmt.Errorf("%w: %.40q", ErrProtocol, line)
+	return nil, fmt.Errorf("%w: %.40q", ErrProtocol, line)
+}
+
+// list reads the n elements of a list. If one is an error reply, list returns that. It still reads
+// the others, which would be mistaken for the next replies.
+func (c *Conn) list(n int) (any, error) {
+	var list []any
+	var refused error
+	for range n {
+		element, err := c.value()
+		if err != nil && !errors.Is(err, ErrRefused) {
+			return nil, err
+		}
+		refused = cmp.Or(refused, err)
+		list = append(list, element)
+	}
+	if refused != nil {
+		return nil, refused
+	}
+	return list, nil
 }
 
 // line reads a line and removes its line ending.

@@ -82,9 +82,7 @@ func (r *Reserve) fill(ctx context.Context) {
 // the connection.
 func (r *Reserve) add(ctx context.Context, nc net.Conn) bool {
 	c := newConn(nc)
-	// Without a password, the reply is an error, but the client was accepted.
-	_, err := c.Do(ctx, "PING")
-	if err != nil && (!errors.Is(err, ErrRefused) || strings.Contains(err.Error(), "max number of clients")) || ctx.Err() != nil {
+	if _, err := c.Do(ctx, "PING"); !accepted(err) || ctx.Err() != nil {
 		c.Close()
 		return false
 	}
@@ -92,6 +90,12 @@ func (r *Reserve) add(ctx context.Context, nc net.Conn) bool {
 	defer r.mu.Unlock()
 	r.conns = append(r.conns, nc)
 	return true
+}
+
+// accepted reports whether Redis has accepted a client whose first PING ended with err. The reply
+// can be an error even so, as when a password is missing.
+func accepted(err error) bool {
+	return err == nil || errors.Is(err, ErrRefused) && !strings.Contains(err.Error(), "max number of clients")
 }
 
 // take returns a connection, or nil if the reserve is empty.
