@@ -10,6 +10,8 @@
 // One server can answer for several groups, as a Sentinel does for
 // several masters. For TLS, use a TLS listener.
 //
+// Client is a minimal client of such ports.
+//
 // # Commands
 //
 // SENTINEL FAILOVER, for which a Group needs a Switcher, changes the master; all other

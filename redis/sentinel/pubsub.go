@@ -163,7 +163,7 @@ func (t *subscriberState) update(v failover.View) (events []event) {
 			if n.Name == t.node {
 				emit(channel, "master %s %s", v.Group, spaced(t.master))
 			} else if n.Addr != "" {
-				emit(channel, "%s", replica(v.Group, n.Addr, t.master))
+				emit(channel, "%s", describeReplica(v.Group, n.Addr, t.master))
 			}
 		}
 	}
@@ -189,7 +189,7 @@ func (t *subscriberState) update(v failover.View) (events []event) {
 		t.odown = false
 		for _, n := range replicasOf(v) {
 			if before, known := t.nodes[n.Name]; switched || !known || before.addr != n.Addr {
-				emit("+slave", "%s", replica(v.Group, n.Addr, addr))
+				emit("+slave", "%s", describeReplica(v.Group, n.Addr, addr))
 			}
 		}
 		t.setNodes(v)
@@ -203,8 +203,8 @@ func (t *subscriberState) update(v failover.View) (events []event) {
 	return events
 }
 
-// replica returns the description of a replica in events.
-func replica(group, addr, master string) string {
+// describeReplica returns the description of a replica in events.
+func describeReplica(group, addr, master string) string {
 	return fmt.Sprintf("slave %s %s @ %s %s", addr, spaced(addr), group, spaced(master))
 }
 
