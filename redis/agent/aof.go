@@ -35,7 +35,7 @@ func (r *aofReader) withParts(ctx context.Context, fn func([]aofPart) error) err
 	if err != nil {
 		return err
 	}
-	settings, err := r.redis.cl.Load().ConfigGet(ctx, "append*").Result()
+	settings, err := r.redis.getAll(ctx, "append*")
 	if err != nil {
 		return err
 	}

@@ -140,7 +140,7 @@ func (l *load) run() {
 		}
 		id := fmt.Sprintf("id:%d", i)
 		for _, n := range l.g.nodes {
-			if n.redis.Client().Set(context.Background(), id, n.name, 0).Err() == nil {
+			if _, err := n.redis.Try("SET", id, n.name); err == nil {
 				l.written = append(l.written, id)
 				select {
 				case l.count <- len(l.written):

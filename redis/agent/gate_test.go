@@ -1,7 +1,7 @@
 package agent
 
 import (
-	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,8 +9,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/doozer-store/doozer/redis/policy"
 	"github.com/doozer-store/doozer/redis/redistest"
@@ -39,11 +37,11 @@ func TestGateIsAttachedFirst(t *testing.T) {
 	m, _ := g.awaitMaster(0)
 	attached := int64(0)
 	gates := map[string]bool{} // connections of gates, not of replicas
-	for _, l := range slowlog(t, m.redis.Addr) {
-		switch line := strings.ToLower(strings.Join(l.Args, " ")); {
+	for _, l := range slowlog(t, m.redis) {
+		switch line := l.command; {
 		case line == "replconf listening-port 0":
-			gates[l.ClientAddr] = true
-		case strings.HasPrefix(line, "psync ") && gates[l.ClientAddr] && l.Args[1] != "?": // a connection with "?" only creates a backlog
+			gates[l.client] = true
+		case strings.HasPrefix(line, "psync ") && gates[l.client] && !strings.HasPrefix(line, "psync ? "): // a connection with "?" only creates a backlog
 			attached++
 		case strings.HasPrefix(line, "config set min-replicas-to-write 3"):
 			if want := old.Load() + n; attached < want {
@@ -57,8 +55,12 @@ func TestGateIsAttachedFirst(t *testing.T) {
 
 // minReplicas returns the server's min-replicas-to-write.
 func minReplicas(t *testing.T, r *redistest.Server) string {
-	const name = "min-replicas-to-write"
-	return r.Client().ConfigGet(t.Context(), name).Val()[name]
+	return setting(t, r, "min-replicas-to-write")
+}
+
+// setting returns a setting of the server, or "" after an error.
+func setting(t *testing.T, r *redistest.Server, name string) string {
+	return parseSettings(r.Pool().Do(t.Context(), replica.Command{"CONFIG", "GET", name})[0].Value)[name]
 }
 
 // TestOutsideReplicas checks that the gate grows and shrinks with the replicas outside the
@@ -153,14 +155,20 @@ func TestShutWaits(t *testing.T) {
 	})
 }
 
+// slowlogEntry is a command in lower case, and the address of the client that sent it.
+type slowlogEntry struct{ command, client string }
+
 // slowlog returns the commands that Redis executed, oldest first.
-func slowlog(t *testing.T, addr string) []redis.SlowLog {
+func slowlog(t *testing.T, s *redistest.Server) (log []slowlogEntry) {
 	t.Helper()
-	cl := redis.NewClient(&redis.Options{Addr: addr})
-	defer cl.Close()
-	log, err := cl.SlowLogGet(context.Background(), -1).Result()
-	if err != nil {
-		t.Fatal(err)
+	r := s.Pool().Do(t.Context(), replica.Command{"SLOWLOG", "GET", -1})[0]
+	if r.Err != nil {
+		t.Fatal(r.Err)
+	}
+	for _, entry := range r.Value.([]any) {
+		fields := entry.([]any)
+		command := strings.Trim(fmt.Sprint(fields[3]), "[]")
+		log = append(log, slowlogEntry{strings.ToLower(command), fields[4].(string)})
 	}
 	slices.Reverse(log)
 	return log

@@ -13,7 +13,7 @@ import (
 
 // maxLag returns the server's min-replicas-max-lag.
 func maxLag(t *testing.T, r *redistest.Server) string {
-	return r.Client().ConfigGet(t.Context(), lagSetting).Val()[lagSetting]
+	return setting(t, r, lagSetting)
 }
 
 // TestSlowCommand checks that no write is rejected after slow commands. With hz 1, Redis

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/redis/replica"
 )
@@ -78,10 +76,4 @@ func (l *loginCheck) check(ctx context.Context, c credentials) {
 func (a *Agent) acceptsLogin(n failover.NodeView) bool {
 	runs := n.Alive && n.Stat.Role != failover.RoleDown
 	return n.Name != a.cfg.Name && runs && !n.Stat.LoginRefused
-}
-
-// refusesLogin reports whether err, an error of go-redis, stands for replica.ErrLogin.
-func refusesLogin(err error) bool {
-	reply, ok := errors.AsType[redis.Error](err)
-	return ok && errors.Is(replica.ErrorReply(reply.Error()), replica.ErrLogin)
 }

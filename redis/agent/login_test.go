@@ -3,6 +3,7 @@ package agent
 import (
 	"bufio"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"strings"
@@ -55,7 +56,7 @@ func listen(t *testing.T) net.Listener {
 	return lis
 }
 
-// TestRefusingReplies checks both clients of the agent. TestLoginCheck provokes these replies.
+// TestRefusingReplies checks single connections and the pool. TestLoginCheck provokes these replies.
 func TestRefusingReplies(t *testing.T) {
 	t.Parallel()
 	for reply, want := range map[string]bool{
@@ -74,8 +75,8 @@ func TestRefusingReplies(t *testing.T) {
 			l.check(t.Context(), credentials{password: "a"})
 			return l.refused == want
 		})
-		if _, err := l.redis.info(t.Context()); refusesLogin(err) != want {
-			t.Errorf("refusesLogin(%q) = %t", err, !want)
+		if _, err := l.redis.info(t.Context()); errors.Is(err, replica.ErrLogin) != want {
+			t.Errorf("%q is ErrLogin: %t", err, !want)
 		}
 	}
 }

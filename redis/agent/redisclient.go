@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/doozer-store/doozer/redis/policy"
 	"github.com/doozer-store/doozer/redis/replica"
 )
@@ -24,31 +22,22 @@ const (
 )
 
 // redisClient is a client of a Redis. It is safe for concurrent use.
+//
+// Any agent may close its connections with killClients, so its calls are repeated once; see
+// replica.Pool.Do. That is harmless for a command that only reads, or that sets a state whatever
+// the state was. A caller that needs the state before its own change must use DoOnce.
 type redisClient struct {
 	target replica.Target
-	cl     atomic.Pointer[redis.Client]
+	pool   atomic.Pointer[replica.Pool]
 }
 
 func newRedisClient(t replica.Target) *redisClient {
-	s := &redisClient{target: t}
-	s.cl.Store(newConnPool(t))
-	return s
+	rc := &redisClient{target: t}
+	rc.pool.Store(replica.NewPool(t, callLimit))
+	return rc
 }
 
-func newConnPool(t replica.Target) *redis.Client {
-	o := &redis.Options{
-		Addr: t.Addr, CredentialsProvider: t.Credentials,
-		// The RESP2 handshake is at most one AUTH. Every command here may be
-		// repeated. One retry is needed, because killClients may close connections
-		// of this client too.
-		Protocol: 2, DisableIdentity: true, MaxRetries: 1, MinRetryBackoff: -1, MaxRetryBackoff: -1, DialerRetries: 1, PoolSize: 4,
-		DialTimeout: callLimit, ReadTimeout: callLimit, WriteTimeout: callLimit, ContextTimeoutEnabled: true,
-		Dialer: func(ctx context.Context, _, _ string) (net.Conn, error) { return t.Dial(ctx) },
-	}
-	return redis.NewClient(o)
-}
-
-func (rc *redisClient) close() { rc.cl.Load().Close() }
+func (rc *redisClient) close() { rc.pool.Load().Close() }
 
 // disconnect closes all connections, which ends the calls in progress. Later calls connect
 // again.
@@ -56,7 +45,7 @@ func (rc *redisClient) disconnect() {
 	if r := rc.target.Reserve; r != nil {
 		r.Drop()
 	}
-	rc.cl.Swap(newConnPool(rc.target)).Close()
+	rc.pool.Swap(replica.NewPool(rc.target, callLimit)).Close()
 }
 
 // at returns a client of another Redis of the group.
@@ -66,12 +55,13 @@ func (rc *redisClient) at(addr string) *redisClient {
 	return newRedisClient(t)
 }
 
-// do runs a command and ignores its result.
-func (rc *redisClient) do(ctx context.Context, args ...any) error {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
-	defer cancel()
-	return rc.cl.Load().Do(ctx, args...).Err()
+// call runs a command.
+func (rc *redisClient) call(ctx context.Context, args ...any) replica.Result {
+	return rc.pool.Load().Do(ctx, args)[0]
 }
+
+// do runs a command and ignores its result.
+func (rc *redisClient) do(ctx context.Context, args ...any) error { return rc.call(ctx, args...).Err }
 
 // set changes settings until Redis restarts.
 func (rc *redisClient) set(ctx context.Context, nameValue ...any) error {
@@ -90,10 +80,24 @@ func (rc *redisClient) pauseWrites(ctx context.Context, d time.Duration) error {
 
 // get returns a setting.
 func (rc *redisClient) get(ctx context.Context, name string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
-	defer cancel()
-	m, err := rc.cl.Load().ConfigGet(ctx, name).Result()
-	return m[name], err
+	settings, err := rc.getAll(ctx, name)
+	return settings[name], err
+}
+
+// getAll returns the settings whose names match a pattern.
+func (rc *redisClient) getAll(ctx context.Context, pattern string) (info, error) {
+	r := rc.call(ctx, "CONFIG", "GET", pattern)
+	return parseSettings(r.Value), r.Err
+}
+
+// parseSettings converts a reply to CONFIG GET, in which names and values alternate.
+func parseSettings(reply any) info {
+	settings := make(info)
+	for list, _ := reply.([]any); len(list) >= 2; list = list[2:] {
+		name, _ := list[0].(string)
+		settings[name], _ = list[1].(string)
+	}
+	return settings
 }
 
 func (rc *redisClient) getInt(ctx context.Context, name string) (int, error) {
@@ -104,22 +108,12 @@ func (rc *redisClient) getInt(ctx context.Context, name string) (int, error) {
 	return strconv.Atoi(text)
 }
 
-// command is a command of Redis with its arguments.
-type command []any
-
 // doThenInfo runs commands and returns INFO on replication and persistence after them, in one
 // round trip. Of the commands, only the last one has to succeed.
-func (rc *redisClient) doThenInfo(ctx context.Context, commands ...command) (info, error) {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
-	defer cancel()
-	p := rc.cl.Load().Pipeline()
-	var last *redis.Cmd
-	for _, c := range commands {
-		last = p.Do(ctx, c...)
-	}
-	text := p.Info(ctx, "replication", "persistence")
-	_, _ = p.Exec(ctx) // each command has its own error
-	return parseInfo(text.Val()), cmp.Or(last.Err(), text.Err())
+func (rc *redisClient) doThenInfo(ctx context.Context, commands ...replica.Command) (info, error) {
+	n := len(commands)
+	results := rc.pool.Load().Do(ctx, append(commands, replica.Command{"INFO", "replication", "persistence"})...)
+	return parseInfo(results[n].Text()), cmp.Or(results[n-1].Err, results[n].Err)
 }
 
 func (rc *redisClient) replicaOf(ctx context.Context, addr string) error {
@@ -137,12 +131,12 @@ func (rc *redisClient) demote(ctx context.Context, addr string) (info, error) {
 	return rc.doThenInfo(ctx, killType("normal"), killType("pubsub"), replicaOf(addr))
 }
 
-func replicaOf(addr string) command {
+func replicaOf(addr string) replica.Command {
 	host, port, _ := net.SplitHostPort(addr) // Redis rejects an empty port
-	return command{"REPLICAOF", host, port}
+	return replica.Command{"REPLICAOF", host, port}
 }
 
-func killType(name string) command { return command{"CLIENT", "KILL", "TYPE", name} }
+func killType(name string) replica.Command { return replica.Command{"CLIENT", "KILL", "TYPE", name} }
 
 func (rc *redisClient) promote(ctx context.Context) error {
 	return rc.do(ctx, "REPLICAOF", "NO", "ONE")
@@ -170,13 +164,15 @@ func (rc *redisClient) shutOff(ctx context.Context) error {
 type info map[string]string
 
 func (rc *redisClient) info(ctx context.Context, sections ...string) (info, error) {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
-	defer cancel()
-	text, err := rc.cl.Load().Info(ctx, sections...).Result()
-	if err != nil {
-		return nil, err
+	args := []any{"INFO"}
+	for _, s := range sections {
+		args = append(args, s)
 	}
-	return parseInfo(text), nil
+	r := rc.call(ctx, args...)
+	if r.Err != nil {
+		return nil, r.Err
+	}
+	return parseInfo(r.Text()), nil
 }
 
 // infoAt returns the INFO of another Redis of the group.

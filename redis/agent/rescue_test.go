@@ -140,16 +140,18 @@ func TestExpirationsAreNoLostWrites(t *testing.T) {
 			}
 			fill(old)
 			// Nothing expires while writes are paused.
-			p := old.Client().TxPipeline()
-			p.Do(t.Context(), "PEXPIRE", "session", 50)
+			commands := []replica.Command{{"MULTI"}, {"PEXPIRE", "session", 50}}
 			_, noFieldTTL := old.Try("HTTL", "single", "FIELDS", 1, "token")
 			if noFieldTTL == nil {
-				p.Do(t.Context(), "HPEXPIRE", "single", 50, "FIELDS", 1, "token")
-				p.Do(t.Context(), "HPEXPIRE", "shared", 50, "FIELDS", 1, "token")
+				for _, key := range []string{"single", "shared"} {
+					commands = append(commands, replica.Command{"HPEXPIRE", key, 50, "FIELDS", 1, "token"})
+				}
 			}
-			p.Do(t.Context(), "CLIENT", "PAUSE", testTimeout.Milliseconds(), "WRITE")
-			if _, err := p.Exec(t.Context()); err != nil {
-				t.Fatal(err)
+			commands = append(commands, replica.Command{"CLIENT", "PAUSE", testTimeout.Milliseconds(), "WRITE"}, replica.Command{"EXEC"})
+			for _, r := range old.Pool().DoOnce(t.Context(), commands...) {
+				if r.Err != nil {
+					t.Fatal(r.Err)
+				}
 			}
 			rs := parseInfo(old.Do("INFO")).redisState()
 			old.Do("CLIENT", "UNPAUSE")

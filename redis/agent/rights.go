@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/doozer-store/doozer/redis/replica"
 )
 
@@ -115,10 +113,6 @@ func lacksSync(ctx context.Context, t replica.Target) bool {
 // rejects it here, because the reply to PING is still pending. So the check starts
 // no copy.
 func (rc *redisClient) deniesSync(ctx context.Context) bool {
-	_, err := rc.cl.Load().Pipelined(ctx, func(p redis.Pipeliner) error {
-		p.Ping(ctx)
-		p.Do(ctx, "SYNC")
-		return nil
-	})
+	err := rc.pool.Load().Do(ctx, replica.Command{"PING"}, replica.Command{"SYNC"})[1].Err
 	return err != nil && strings.Contains(err.Error(), "NOPERM")
 }

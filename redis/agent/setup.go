@@ -11,10 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/internal/sys/rediserr"
+	"github.com/doozer-store/doozer/redis/replica"
 )
 
 // setup checks a Redis before it takes part, and configures it. Only the loop uses
@@ -158,7 +157,7 @@ func (s *setup) setAnnounceAddress(ctx context.Context) error {
 // readSettings reads the settings that Sentinel would follow. They can change at any
 // time. After an error, the last ones stay.
 func (s *setup) readSettings(ctx context.Context) {
-	if m, err := s.redis.cl.Load().ConfigGet(ctx, "replica-*").Result(); err == nil {
+	if m, err := s.redis.getAll(ctx, "replica-*"); err == nil {
 		s.settings = m
 	}
 }
@@ -300,17 +299,13 @@ func (e *env) otherGroup(v *failover.View, text string) string {
 
 // claim marks Redis as managed by this agent, unless it belongs to another group. It
 // reads and sets the mark in one packet. So if two agents start together, one of them
-// sees the mark of the other, and restores it.
+// sees the mark of the other, and restores it. A repetition would see only its own mark.
 func (e *env) claim(ctx context.Context, v *failover.View) error {
-	var old *redis.MapStringStringCmd
-	_, err := e.redis.cl.Load().Pipelined(ctx, func(p redis.Pipeliner) error {
-		old = p.ConfigGet(ctx, markSetting)
-		p.ConfigSet(ctx, markSetting, e.mark().String())
-		return nil
-	})
-	text := old.Val()[markSetting]
+	results := e.redis.pool.Load().DoOnce(ctx,
+		replica.Command{"CONFIG", "GET", markSetting}, replica.Command{"CONFIG", "SET", markSetting, e.mark()})
+	text := parseSettings(results[0].Value)[markSetting]
 	if why := e.otherGroup(v, text); why != "" {
 		return errors.Join(errors.New(why), e.redis.set(ctx, markSetting, text))
 	}
-	return err
+	return cmp.Or(results[0].Err, results[1].Err)
 }

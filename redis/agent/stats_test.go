@@ -11,6 +11,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/drill/proxy"
+	"github.com/doozer-store/doozer/redis/replica"
 )
 
 // TestOffsetsDue checks when a node publishes its offset and its lag.
@@ -109,14 +110,17 @@ func TestRejectedReplica(t *testing.T) {
 	m, _ := g.awaitMaster(0)
 	g.awaitReady(m)
 	o := g.others(m)[0]
-	c := m.redis.Client().Conn() // it stays logged in
+	c, err := replica.Open(t.Context(), replica.Target{Addr: m.redis.Addr}) // it stays logged in
+	if err != nil {
+		t.Fatal(err)
+	}
 	defer c.Close()
-	if err := c.ConfigSet(t.Context(), "requirepass", "new").Err(); err != nil {
+	if _, err := c.Do(t.Context(), "CONFIG", "SET", "requirepass", "new"); err != nil {
 		t.Fatal(err)
 	}
 	o.redis.Do("CLIENT", "KILL", "TYPE", "master")
 	o.until("the reason is published", func() bool {
-		if err := c.Incr(t.Context(), "n").Err(); err != nil {
+		if _, err := c.Do(t.Context(), "INCR", "n"); err != nil {
 			t.Fatal(err)
 		}
 		v := g.f.View()

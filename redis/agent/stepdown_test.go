@@ -33,8 +33,8 @@ func recordCommands(t *testing.T, describe func(command string) string) (addr st
 			switch cmd, _ := stream.First(pending); cmd.Name {
 			case "":
 				continue
-			case "HELLO":
-				io.WriteString(c, "-ERR unknown command\r\n")
+			case "PING":
+				io.WriteString(c, "+PONG\r\n")
 			default:
 				mu.Lock()
 				all = append(all, describe(strings.ToUpper(cmd.Name+" "+string(bytes.Join(cmd.Args, []byte(" "))))))
@@ -115,8 +115,8 @@ func TestClientsStayOnceTheMasterHasAnswered(t *testing.T) {
 	next := serveAll(t, listen(t), func(c io.ReadWriter) {
 		for in := bufio.NewScanner(c); in.Scan(); {
 			switch strings.ToUpper(in.Text()) {
-			case "HELLO", "CLIENT":
-				io.WriteString(c, "-ERR unknown command\r\n")
+			case "PING":
+				io.WriteString(c, "+PONG\r\n")
 			case "INFO":
 				fmt.Fprintf(c, "$%d\r\n%s\r\n", len(role), role)
 			}

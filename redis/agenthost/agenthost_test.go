@@ -14,8 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/fakestore"
@@ -24,6 +22,7 @@ import (
 	"github.com/doozer-store/doozer/redis/agent"
 	"github.com/doozer-store/doozer/redis/policy"
 	"github.com/doozer-store/doozer/redis/redistest"
+	"github.com/doozer-store/doozer/redis/replica"
 )
 
 // limit bounds every wait. Only a test that hangs exceeds it.
@@ -51,6 +50,23 @@ func listen(t *testing.T) net.Listener {
 	return lis
 }
 
+// askSentinel sends a subcommand of SENTINEL on a new connection.
+func askSentinel(ctx context.Context, addr string, args ...string) (string, error) {
+	c, err := replica.Open(ctx, replica.Target{Addr: addr})
+	if err != nil {
+		return "", err
+	}
+	defer c.Close()
+	return c.Do(ctx, append([]string{"SENTINEL"}, args...)...)
+}
+
+// masterAt returns the address of a group's master according to the Sentinel at addr, or "" if
+// that knows none.
+func masterAt(ctx context.Context, addr, group string) (string, error) {
+	reply, err := askSentinel(ctx, addr, "get-master-addr-by-name", group)
+	return strings.Replace(reply, "\n", ":", 1), err
+}
+
 // TestTwoGroups runs two groups in one process with shared ports. One has a server
 // that can't take part. This must not affect the other group, and the server must
 // join once the problem is fixed.
@@ -70,13 +86,11 @@ func TestTwoGroups(t *testing.T) {
 		}
 	}()
 	master := func(group string) string {
-		c := redis.NewSentinelClient(&redis.Options{Addr: sentinels.Addr().String(), MaxRetries: -1})
-		defer c.Close()
-		addr, err := c.GetMasterAddrByName(ctx, group).Result()
+		addr, err := masterAt(ctx, sentinels.Addr().String(), group)
 		if err != nil {
 			return err.Error()
 		}
-		return net.JoinHostPort(addr[0], addr[1])
+		return addr
 	}
 	poll.Until(t, "the group good has its master", func() bool { return master("good") == good.Addr })
 	if got := master("bad"); got == bad.Addr {
@@ -148,13 +162,11 @@ func TestSentinelFailover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := redis.NewSentinelClient(&redis.Options{Addr: lis.Addr().String(), MaxRetries: -1})
-	defer c.Close()
 	// The port uses the view of its agent, which may be older than v.
-	text, err := c.Failover(ctx, "g").Result()
-	for redis.HasErrorPrefix(err, "NOGOODSLAVE") && ctx.Err() == nil {
+	text, err := askSentinel(ctx, lis.Addr().String(), "failover", "g")
+	for strings.Contains(fmt.Sprint(err), "NOGOODSLAVE") && ctx.Err() == nil {
 		time.Sleep(5 * time.Millisecond)
-		text, err = c.Failover(ctx, "g").Result()
+		text, err = askSentinel(ctx, lis.Addr().String(), "failover", "g")
 	}
 	if err != nil || text != "OK" {
 		t.Fatal(text, err)
@@ -187,9 +199,7 @@ func TestStoreComesLater(t *testing.T) {
 		if tries == 1 {
 			return nil, fmt.Errorf("open: %w", client.ErrUnreachable)
 		}
-		c := redis.NewSentinelClient(&redis.Options{Addr: lis.Addr().String(), MaxRetries: -1})
-		defer c.Close()
-		if addr, err := c.GetMasterAddrByName(t.Context(), "g").Result(); err == nil || errors.Is(err, redis.Nil) {
+		if addr, err := masterAt(t.Context(), lis.Addr().String(), "g"); err == nil {
 			t.Errorf("the port replied %v, %v", addr, err)
 		}
 		return nil, client.ErrDenied

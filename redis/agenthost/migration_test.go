@@ -13,8 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
@@ -109,16 +107,16 @@ func TestBackToSentinel(t *testing.T) {
 	sentinel := startSentinel(t, master.Addr)
 	await := func(what, addr string) {
 		t.Helper()
-		for got := []string(nil); strings.Join(got, ":") != addr; time.Sleep(10 * time.Millisecond) {
-			got, _ = sentinel.GetMasterAddrByName(late, "g").Result()
+		for got := ""; got != addr; time.Sleep(10 * time.Millisecond) {
+			got, _ = masterAt(late, sentinel, "g")
 			if late.Err() != nil {
 				t.Fatalf("%s: Sentinel names %v", what, got)
 			}
 		}
 	}
 	await("at the start", master.Addr)
-	for list := []map[string]string(nil); len(list) == 0; time.Sleep(10 * time.Millisecond) {
-		list, err = sentinel.Replicas(late, "g").Result()
+	for list := ""; list == ""; time.Sleep(10 * time.Millisecond) {
+		list, err = askSentinel(late, sentinel, "replicas", "g")
 		if late.Err() != nil {
 			t.Fatalf("Sentinel finds no replica: %v", err)
 		}
@@ -130,8 +128,8 @@ func TestBackToSentinel(t *testing.T) {
 	}
 }
 
-// startSentinel starts a Redis Sentinel for the master at addr.
-func startSentinel(t *testing.T, addr string) *redis.SentinelClient {
+// startSentinel starts a Redis Sentinel for the master at addr, and returns its address.
+func startSentinel(t *testing.T, addr string) string {
 	t.Helper()
 	own := loopback.Addr(t)
 	host, port, _ := net.SplitHostPort(own)
@@ -147,14 +145,12 @@ func startSentinel(t *testing.T, addr string) *redis.SentinelClient {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	c := redis.NewSentinelClient(&redis.Options{Addr: own, MaxRetries: -1})
 	t.Cleanup(func() {
-		c.Close()
 		cmd.Process.Kill()
 		cmd.Wait()
 		if t.Failed() {
 			t.Logf("Sentinel:\n%s", output.String())
 		}
 	})
-	return c
+	return own
 }

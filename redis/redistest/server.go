@@ -15,10 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/redis/replica"
 )
 
 // limit bounds every wait. Only a test that hangs exceeds it.
@@ -41,7 +40,7 @@ type Server struct {
 	ended  chan struct{}
 	pid    atomic.Int64 // 0 while the process is not running
 	output tail         // read it only after the process has exited
-	client *redis.Client
+	pool   *replica.Pool
 }
 
 // tail keeps the end of a log, so that a long test doesn't mistake the log for a leak.
@@ -61,10 +60,7 @@ func Start(t testing.TB, lines ...string) *Server {
 	need.Program(t, "redis-server")
 	s := &Server{t: t, Dir: t.TempDir(), Addr: loopback.Addr(t)}
 	s.path, _ = exec.LookPath("redis-server") // need.Program has found it
-	opts := &redis.Options{
-		Addr: s.Addr, MaxRetries: -1, Protocol: 2, DisableIdentity: true, PoolSize: 4,
-		DialTimeout: limit, ReadTimeout: limit, WriteTimeout: limit,
-	}
+	target := replica.Target{Addr: s.Addr}
 	var host string
 	host, s.Port, _ = net.SplitHostPort(s.Addr)
 	conf := append([]string{
@@ -72,17 +68,17 @@ func Start(t testing.TB, lines ...string) *Server {
 	}, lines...)
 	for _, l := range lines {
 		if pw, ok := strings.CutPrefix(l, "requirepass "); ok {
-			opts.Password = pw
+			target.Password = pw
 		}
 	}
 	s.conf = filepath.Join(s.Dir, "redis.conf")
 	if err := os.WriteFile(s.conf, []byte(strings.Join(conf, "\n")+"\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	s.client = redis.NewClient(opts)
+	s.pool = replica.NewPool(target, limit)
 	s.Run()
 	t.Cleanup(func() {
-		s.client.Close()
+		s.pool.Close()
 		s.Kill()
 		if t.Failed() {
 			t.Logf("redis at %s, the end of its log:\n%s", s.Addr, s.output)
@@ -114,7 +110,7 @@ func (s *Server) RunWith(args ...string) {
 		close(ended)
 	}()
 	for deadline := time.Now().Add(limit); ; {
-		info, err := s.client.Info(context.Background(), "server").Result()
+		info, err := s.Try("INFO", "server")
 		if err == nil && strings.Contains(info, fmt.Sprintf("process_id:%d\r\n", cmd.Process.Pid)) {
 			return
 		}
@@ -174,8 +170,8 @@ func (s *Server) Pid() int { return int(s.pid.Load()) }
 // Ended returns a channel that is closed when the process has exited.
 func (s *Server) Ended() <-chan struct{} { return s.ended }
 
-// Client returns a client of the server that does not retry.
-func (s *Server) Client() *redis.Client { return s.client }
+// Pool returns the connections on which Do and Try run their commands.
+func (s *Server) Pool() *replica.Pool { return s.pool }
 
 // Do runs a command and returns the reply as text. It fails the test if the command
 // fails. It retries after a closed connection, because agents disconnect the
@@ -222,12 +218,14 @@ func (s *Server) Save() {
 	s.Do("SAVE")
 }
 
-// Try runs a command and returns its error.
+// Try runs a command once, and returns its error. A null reply is an error too. Lists are
+// formatted as by fmt.Sprint.
 func (s *Server) Try(args ...any) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	v, err := s.client.Do(ctx, args...).Result()
-	return fmt.Sprint(v), err
+	r := s.pool.DoOnce(context.Background(), args)[0]
+	if r.Err == nil && r.Value == nil {
+		r.Err = errors.New("the reply is null")
+	}
+	return fmt.Sprint(r.Value), r.Err
 }
 
 // Info returns a field of INFO, or "" if it is missing.

@@ -45,7 +45,7 @@ func openGate(t *testing.T, target replica.Target, n int, replid string, offset 
 	return g, g.Open(valid)
 }
 
-func refused(err error) bool { return err != nil && strings.HasPrefix(err.Error(), "NOREPLICAS") }
+func refused(err error) bool { return err != nil && strings.Contains(err.Error(), "NOREPLICAS") }
 
 // TestGate checks that Redis accepts writes while the gate is open and rejects them
 // when it is closed, by its owner or because it is no longer valid. WAIT must not

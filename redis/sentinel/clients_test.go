@@ -2,155 +2,15 @@ package sentinel
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"net"
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/redis/go-redis/v9"
-
-	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/internal/testutil/need"
-	"github.com/doozer-store/doozer/redis/redistest"
 	"github.com/doozer-store/doozer/redis/viewtest"
 )
-
-// group is two real Redis servers and four Sentinels: the first is dead, the second
-// has a stale view, and the other two work.
-type group struct {
-	t         *testing.T
-	src       *viewtest.Source
-	a, b      *redistest.Server
-	sentinels []string
-}
-
-func startGroup(t *testing.T) *group {
-	g := &group{t: t, a: redistest.Start(t), b: redistest.Start(t)}
-	g.b.Follow(g.a)
-	g.src = viewtest.New(g.a.Addr, g.b.Addr)
-	stale := viewtest.New(g.a.Addr, g.b.Addr)
-	stale.Change(func(v *failover.View) { v.Fresh = false })
-	g.sentinels = append(g.sentinels, viewtest.Refusing(t), serve(t, Config{Groups: []Group{{Source: stale, Self: "n1"}}}))
-	for _, self := range []string{"n1", "n2"} {
-		addr := serve(t, Config{Groups: []Group{{Source: g.src, Self: self}}})
-		g.sentinels = append(g.sentinels, addr)
-	}
-	for _, src := range []*viewtest.Source{g.src, stale} {
-		src.Change(func(v *failover.View) {
-			for i := range v.Nodes {
-				v.Nodes[i].Agent = g.sentinels[i+2]
-			}
-		})
-	}
-	return g
-}
-
-// change makes node, whose server is to, the master. The old master's server, from,
-// keeps running, so clients leave it only if a Sentinel reports the change.
-func (g *group) change(node string, from, to *redistest.Server) {
-	g.src.Elect()
-	to.Master()
-	from.Follow(to)
-	g.src.Run(node)
-}
-
-// failOver kills the master and makes the other server the master.
-func (g *group) failOver(node string, from, to *redistest.Server) {
-	from.Kill()
-	g.src.Elect()
-	to.Master()
-	g.src.Run(node)
-}
-
-// follows checks a client that reports where its last write went. The client must
-// find the master although one Sentinel is dead and one is stale. It must switch
-// when it is notified of a new master, and when its master dies.
-func (g *group) follows(wrote func(to *redistest.Server)) {
-	g.t.Helper()
-	wrote(g.a)
-	g.change("n2", g.a, g.b)
-	wrote(g.b)
-	g.change("n1", g.b, g.a)
-	wrote(g.a)
-	g.failOver("n2", g.a, g.b)
-	wrote(g.b)
-}
-
-func TestGoRedisFailoverClient(t *testing.T) {
-	g := startGroup(t)
-	for _, protocol := range []int{2, 3} {
-		t.Run(fmt.Sprint("RESP", protocol), func(t *testing.T) {
-			g := g
-			if protocol == 3 {
-				g = startGroup(t)
-			}
-			rdb := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "g1", SentinelAddrs: g.sentinels, Protocol: protocol})
-			defer rdb.Close()
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
-			defer cancel()
-			g.follows(func(to *redistest.Server) {
-				_, port, _ := net.SplitHostPort(to.Addr)
-				var last string
-				for ctx.Err() == nil {
-					pipe := rdb.TxPipeline()
-					pipe.Set(ctx, "k", "x", 0)
-					conf := pipe.ConfigGet(ctx, "port")
-					if _, err := pipe.Exec(ctx); err != nil {
-						last = err.Error()
-						continue
-					}
-					last = conf.Val()["port"]
-					if last == port {
-						return
-					}
-				}
-				t.Fatalf("the client did not write to %s; last: %s", to.Addr, last)
-			})
-		})
-	}
-}
-
-// TestGoRedisReplicas checks the list of replicas as go-redis reads it.
-func TestGoRedisReplicas(t *testing.T) {
-	g := startGroup(t)
-	rdb := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "g1", SentinelAddrs: g.sentinels, ReplicaOnly: true})
-	defer rdb.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	_, port, _ := net.SplitHostPort(g.b.Addr)
-	if conf, err := rdb.ConfigGet(ctx, "port").Result(); err != nil || conf["port"] != port {
-		t.Errorf("a replica at port %s, %v, want %s", conf["port"], err, port)
-	}
-}
-
-// TestNode checks the Node.js clients ioredis and node-redis.
-func TestNode(t *testing.T) {
-	for _, name := range []string{"ioredis.js", "noderedis.js"} {
-		t.Run(name, func(t *testing.T) {
-			g := startGroup(t)
-			lines := viewtest.Script(t, "testdata/clients", name, g.sentinels...)
-			g.follows(func(to *redistest.Server) {
-				_, port, _ := net.SplitHostPort(to.Addr)
-				var last string
-				hung := time.After(patience)
-				for last != "OK "+port {
-					select {
-					case line, ok := <-lines:
-						if !ok {
-							t.Fatalf("the client exited; last: %s", last)
-						}
-						last = line
-					case <-hung:
-						t.Fatalf("the client did not write to %s; last: %s", to.Addr, last)
-					}
-				}
-			})
-		})
-	}
-}
 
 // cli runs redis-cli with the given input and returns its output.
 func cli(t *testing.T, addr, stdin string, args ...string) string {

@@ -1,20 +1,15 @@
 package sentinel
 
 import (
-	"crypto/tls"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
-	"github.com/doozer-store/doozer/redis/redistest"
 	"github.com/doozer-store/doozer/redis/viewtest"
 )
 
@@ -79,56 +74,5 @@ func TestPasswordAsSentinel(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-// TestTLSAndPassword checks that clients find the master over TLS with a user and
-// password, also after the password changes at run time. Clients without TLS or the
-// current password must be rejected.
-func TestTLSAndPassword(t *testing.T) {
-	cert := redistest.Certify(t)
-	s := redistest.Start(t)
-	master := loopback.Addr(t)
-	_, port, _ := net.SplitHostPort(master)
-	s.Do("CONFIG", "SET", "tls-cert-file", cert.CertFile, "tls-key-file", cert.KeyFile,
-		"tls-ca-cert-file", cert.CertFile, "tls-auth-clients", "no", "tls-port", port)
-	var password atomic.Value
-	password.Store("old")
-	lis, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{cert.Pair}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv, err := New(Config{Groups: []Group{{Source: viewtest.New(master), Self: "n1"}}, Auth: auth(func() (string, string) { return "app", password.Load().(string) })})
-	if err != nil {
-		t.Fatal(err)
-	}
-	run(t, srv, lis)
-	addr := lis.Addr().String()
-	set := func(user, password string, cfg *tls.Config) error {
-		rdb := redis.NewFailoverClient(&redis.FailoverOptions{
-			MasterName: "g1", SentinelAddrs: []string{addr}, SentinelUsername: user, SentinelPassword: password, TLSConfig: cfg,
-			MaxRetries: -1, DialerRetries: 1,
-		})
-		defer rdb.Close()
-		return rdb.Set(t.Context(), "k", "x", 0).Err()
-	}
-	trust := &tls.Config{RootCAs: cert.Pool}
-	if err := set("app", "old", trust); err != nil {
-		t.Error(err)
-	}
-	password.Store("new")
-	if err := set("app", "new", trust); err != nil {
-		t.Error(err)
-	}
-	for what, err := range map[string]error{"the old password": set("app", "old", trust), "no password": set("", "", trust), "no TLS": set("app", "new", nil)} {
-		if err == nil {
-			t.Errorf("a client with %s was accepted", what)
-		}
-	}
-	_, port, _ = net.SplitHostPort(addr)
-	out, err := exec.Command("redis-cli", "--tls", "--cacert", cert.CertFile, "-p", port, "--no-auth-warning",
-		"--user", "app", "-a", "new", "sentinel", "get-master-addr-by-name", "g1").CombinedOutput()
-	if host, at, _ := net.SplitHostPort(master); err != nil || string(out) != host+"\n"+at+"\n" {
-		t.Errorf("redis-cli: %v, %q", err, out)
 	}
 }

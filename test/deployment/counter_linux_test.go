@@ -2,14 +2,13 @@ package deployment
 
 import (
 	"fmt"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/logging"
-
 	"github.com/doozer-store/doozer/internal/testutil/poll"
+	"github.com/doozer-store/doozer/redis/sentinel"
 )
 
 // counter is a client of the Sentinel ports that increments a key all the time.
@@ -23,23 +22,16 @@ type counter struct {
 
 // startCounter starts a counter that runs until the end of the test.
 func startCounter(t *testing.T, hosts []*host, password string) *counter {
-	options := &redis.FailoverOptions{
-		MasterName:       "cache",
-		Password:         password,
-		SentinelPassword: password,
-		MaxRetries:       -1,
-	}
+	db := &sentinel.Client{Group: "cache", Password: password}
 	for _, h := range hosts {
-		options.SentinelAddrs = append(options.SentinelAddrs, h.ip+":26379")
+		db.Ports = append(db.Ports, h.ip+":26379")
 	}
-	logging.Disable()
-	db := redis.NewFailoverClient(options)
 	c := new(counter)
 	var running sync.WaitGroup
 	running.Go(func() {
 		defer db.Close()
 		for t.Context().Err() == nil {
-			c.record(db.Incr(t.Context(), "counter").Result())
+			c.record(db.Do(t.Context(), "INCR", "counter"))
 			time.Sleep(5 * time.Millisecond)
 		}
 	})
@@ -47,13 +39,14 @@ func startCounter(t *testing.T, hosts []*host, password string) *counter {
 	return c
 }
 
-func (c *counter) record(value int64, err error) {
+func (c *counter) record(reply string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.err = err
 	if err != nil {
 		return
 	}
+	value, _ := strconv.ParseInt(reply, 10, 64) // INCR returns a number
 	if value <= c.value {
 		now := time.Now().Format(time.StampMilli)
 		c.setbacks = append(c.setbacks, fmt.Sprintf("%s: INCR returned %d after %d", now, value, c.value))

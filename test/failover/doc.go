@@ -15,6 +15,7 @@
 //   - stalls_linux_test.go freezes real filesystems, and blocks the agents' logs.
 //     power_linux_test.go cuts such filesystems without a flush. Both need root.
 //   - versions_test.go mixes Redis 7.0 with a newer server, and agents with released ones.
+//   - port_test.go runs client libraries against Sentinel ports whose view the test controls.
 //   - clients_test.go tests clients in another language during a failover and a switch.
 //   - workers_test.go runs workers of Celery and BullMQ through maintenance and failovers.
 //   - jobs_linux_test.go counts their lost and stuck jobs, also behind HAProxy.

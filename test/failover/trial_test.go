@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/doozer-store/doozer/drill/testbed"
 )
 
@@ -301,7 +303,9 @@ func (t *trial) judge(harmed time.Time) outcome {
 	t.t.Helper()
 	final := t.host(t.master())
 	o := outcome{from: t.old.name, to: final.name, firstWrite: -1}
-	ids, err := final.redis.Client().SMembers(t.t.Context(), t.key).Result()
+	c := redis.NewClient(&redis.Options{Addr: final.redis.Addr, ReadTimeout: replyLimit})
+	defer c.Close()
+	ids, err := c.SMembers(t.t.Context(), t.key).Result()
 	if err != nil {
 		t.t.Fatal(err)
 	}

@@ -9,11 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/logging"
 	"github.com/spf13/cobra"
 
 	"github.com/doozer-store/doozer/client"
@@ -24,6 +24,7 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 	"github.com/doozer-store/doozer/redis/agent"
 	"github.com/doozer-store/doozer/redis/agenthost"
+	"github.com/doozer-store/doozer/redis/sentinel"
 )
 
 // demoJSON is the result of the demo.
@@ -66,7 +67,6 @@ func (c *command) redisDemo(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	redis.SetLogger(&logging.VoidLogger{})
 	err = testbed.RunStandalone("demo", dir, nil, func(t testbed.TB) {
 		ctx, cancel := context.WithTimeoutCause(ctx, demoLimit, fmt.Errorf("not done after %v", demoLimit))
 		defer cancel()
@@ -149,23 +149,30 @@ func (d *demo) show(ctx context.Context, replicas int) (master string) {
 // run kills the master while a client writes, and prints the result.
 func (d *demo) run(ctx context.Context) {
 	j := demoJSON{Prev: d.show(ctx, 2)}
-	rdb := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "demo", SentinelAddrs: d.ports, MaxRetries: -1})
+	rdb := &sentinel.Client{Group: "demo", Ports: d.ports}
 	defer rdb.Close()
+	do := func(args ...string) string {
+		reply, err := rdb.Do(ctx, args...)
+		d.check(cmp.Or(context.Cause(ctx), err))
+		return reply
+	}
 	// After a full copy, a replica gets no writes for up to a second.
-	d.check(rdb.Set(ctx, "ready", 1, 0).Err())
-	d.check(rdb.Wait(ctx, 2, demoLimit).Err())
+	do("SET", "ready", "1")
+	for replicas := ""; replicas != "2"; {
+		replicas = do("WAIT", "2", "1000")
+	}
 	if d.Format == cli.FormatText {
 		fmt.Fprintf(d.Stdout, "\nA client writes, and the Redis of %s gets kill -9.\n\n", j.Prev)
 		d.check(d.Stdout.Flush())
 	}
 	defer time.AfterFunc(demoWriting, d.servers[j.Prev].Kill).Stop()
-	var acked []any
+	var acked []string
 	for id, after, last := 0, 0, time.Now(); after < demoWrites && ctx.Err() == nil; id++ {
-		if rdb.SAdd(ctx, "ids", id).Err() != nil {
+		if _, err := rdb.Do(ctx, "SADD", "ids", strconv.Itoa(id)); err != nil {
 			_ = sleep.For(ctx, time.Millisecond) // the next step notices if ctx is done
 			continue
 		}
-		acked = append(acked, id)
+		acked = append(acked, strconv.Itoa(id))
 		j.PauseMs = max(j.PauseMs, time.Since(last).Milliseconds())
 		last = time.Now()
 		if !d.servers[j.Prev].Running() {
@@ -173,9 +180,9 @@ func (d *demo) run(ctx context.Context) {
 		}
 	}
 	j.Master = d.show(ctx, 1)
-	kept, err := rdb.SMIsMember(ctx, "ids", acked...).Result()
-	d.check(err)
 	j.Writes = len(acked)
-	j.Lost = len(slices.DeleteFunc(kept, func(ok bool) bool { return ok }))
+	for ids := range slices.Chunk(acked, demoWrites) { // the length of a reply is limited
+		j.Lost += strings.Count(do(append([]string{"SMISMEMBER", "ids"}, ids...)...), "0")
+	}
 	d.check(d.Print(fmt.Sprintf("\nnew master:     %s\nlongest pause:  %d ms\nlost writes:    %d of %d", j.Master, j.PauseMs, j.Lost, j.Writes), j))
 }

@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9/logging"
-
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/internal/testutil/need"
@@ -29,7 +27,6 @@ const (
 func TestRedisChores(t *testing.T) {
 	need.Tier(t, need.Long)
 	need.Program(t, "redis-server")
-	logging.Disable()
 	g := &group{}
 	list := choose(t, []routine{
 		{"switch the Redis master", monthly, each(g.switchMaster)},
@@ -198,7 +195,7 @@ func (g *group) replaceServer(s *site) {
 	old := g.servers[i]
 	old.stopAgent()
 	old.Kill()
-	old.Client().Close()
+	old.Pool().Close()
 	s.doozer("redis remove %s", old.name)
 	s.remove("agents/" + old.name)
 	g.servers[i] = newServer(s)

@@ -2,14 +2,13 @@ package life
 
 import (
 	"fmt"
+	"strconv"
 	"sync/atomic"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/logging"
-
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 	"github.com/doozer-store/doozer/redis/redistest"
+	"github.com/doozer-store/doozer/redis/sentinel"
 )
 
 const groupName = "cache"
@@ -43,19 +42,20 @@ func (s *realSite) startRedis(w *world) {
 			append(doozer, "agent", "-g", groupName, "--name", name, "--redis", server.Addr, "--sentinel", sentinels[i])...)
 	}
 
-	logging.Disable() // the counter reports its errors
-	rdb := redis.NewFailoverClient(&redis.FailoverOptions{
-		MasterName: groupName, SentinelAddrs: sentinels, MaxRetries: -1, ReadTimeout: 3 * time.Second,
+	rdb := &sentinel.Client{Group: groupName, Ports: sentinels}
+	w.await("Redis has a master", func() bool {
+		_, err := rdb.Do(w.ctx, "SET", "count", "0")
+		return err == nil
 	})
-	w.await("Redis has a master", func() bool { return rdb.Set(w.ctx, "count", 0, 0).Err() == nil })
 	w.programs.Go(func() {
 		defer rdb.Close()
 		var last int64
 		w.every(100*time.Millisecond, func() {
-			count, err := rdb.Incr(w.ctx, "count").Result()
+			reply, err := rdb.Do(w.ctx, "INCR", "count")
 			if !w.tolerate("count in Redis", err) {
 				return
 			}
+			count, _ := strconv.ParseInt(reply, 10, 64) // INCR returns a number
 			if count <= last && !g.failingOver.Load() {
 				w.failf("Redis has lost writes: it counts %d after %d", count, last)
 			}
