@@ -16,7 +16,7 @@ import (
 // agent make. Further calls wait, so that a flood of health checks can't use up maxclients.
 const poolSize = 8
 
-// errPoolClosed is the error of the calls that Pool.Close has ended, and of later ones.
+// errPoolClosed is the error of the calls that Pool.Close interrupts, and of later ones.
 var errPoolClosed = errors.New("the connections to Redis were closed")
 
 // Command is a command of Redis with its arguments, which are sent as fmt.Sprint formats them.
@@ -193,7 +193,7 @@ func (p *Pool) greet(ctx context.Context, c *Conn) error {
 	return results[0].Err
 }
 
-// pop removes the connection that was used last from the idle ones. It returns nil if there is none.
+// pop removes and returns the idle connection that was used last, or nil.
 func (p *Pool) pop() *Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -16,7 +16,7 @@ type Client struct {
 	Group string
 	// Ports are the addresses of the Sentinel ports, in the order in which they are asked.
 	Ports []string
-	// Password is that of the default user, for the ports and for Redis. It may be empty.
+	// Password is the default user's password for the ports and for Redis. It may be empty.
 	Password string
 
 	master *replica.Conn // nil if the master has to be looked up
