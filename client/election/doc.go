@@ -11,7 +11,7 @@
 // leader too.
 //
 // The leader is published in the file /lock/<name>/val as
-// {"v":1,"term":..,"value":..}. The file is deleted when the leader resigns.
+// {"v":1,"term":..,"value":..}. The file is deleted when the leader leaves the queue.
 // Campaign returns only after the store has accepted this file. So a candidate
 // whose session has expired never becomes the leader.
 //
@@ -21,8 +21,8 @@
 //
 // # Observers
 //
-// Observe yields the current leader and every change. Observers need no session. If
-// a leader dies, Observe reports nothing until another candidate takes over, or the
+// Current returns the leader, and Observe also yields every change. Observers need no
+// session. If a leader dies, both name it until another candidate takes over, or the
 // cluster removes the leader, after about two minutes with the default TTL.
 // ObserveLive reports that there is no leader as soon as the leader's session has
 // expired.

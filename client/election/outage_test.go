@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/election"
 	"github.com/doozer-store/doozer/client/session"
@@ -124,6 +126,24 @@ func TestRunReturnsTimeoutOfWait(t *testing.T) {
 			})
 			if !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("%s: Run = %v, want the timeout", name, err)
+			}
+		}
+	})
+}
+
+// The error of a client without a key also matches a timeout, but observers must not wait for ever.
+func TestObserveEndsAtDenial(t *testing.T) {
+	doozertest.Run(t, doozertest.Options{Keys: true}, func(t *testing.T, c *doozertest.Cluster) {
+		db, err := client.Open(t.Context(), c.Nodes()[0].Addr(), client.WithoutWait(), client.WithDialOptions(grpc.WithContextDialer(c.Dial)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Close()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer time.AfterFunc(time.Minute, cancel).Stop()
+		for _, err := range election.Observe(ctx, db, "job") {
+			if !errors.Is(err, client.ErrDenied) || ctx.Err() != nil {
+				t.Errorf("Observe yields %v, want a denial within a minute", err)
 			}
 		}
 	})
