@@ -125,18 +125,22 @@ func parse(f client.File) Message {
 	return m
 }
 
+// isLastTry reports whether a reserved job is buried if its try fails.
+func (m Message) isLastTry() bool { return m.limits.tries > 0 && m.Tries >= m.limits.tries }
+
 // failed returns the job after a failed try, and its next state.
 func (m Message) failed(reason string) (Message, State) {
 	reason = reason[:min(len(reason), maxReason)]
-	l := m.limits
+	isLastTry := m.isLastTry()
+	pause := m.limits.pause
 	m.Reason = strings.ToValidUTF8(reason, "?")
 	m.limits = retryLimits{}
 	m.delay = 0
 	switch {
-	case l.tries > 0 && m.Tries >= l.tries:
+	case isLastTry:
 		return m, Buried
-	case l.pause > 0:
-		m.delay = l.pause
+	case pause > 0:
+		m.delay = pause
 		return m, Delayed
 	}
 	return m, Ready

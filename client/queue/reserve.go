@@ -49,8 +49,10 @@ func (q *Queue) Reserve(ctx context.Context, s *session.Session) (*Job, error) {
 	for {
 		var job *Job
 		err := recipe.Retry(ctx, func() (err error) {
-			job, err = q.next(ctx, s)
-			return err
+			if job, err = q.next(ctx, s); err != nil {
+				return err
+			}
+			return job.handOver(ctx)
 		})
 		switch {
 		case err == nil:
@@ -187,20 +189,50 @@ func (q *Queue) reserve(ctx context.Context, by owner, m Message, name string,
 	m.Path = q.path(Reserved, name+"-"+m.ID)
 	m.delay = 0
 	m.limits = q.limits
-	j := &Job{Message: m, q: q, owner: by}
+	j := &Job{Message: m, q: q, owner: by, span: span}
 	j.ttrDeadline.Store(int64(by.s.Now() + m.TTR))
 	j.ctx, j.cancel = context.WithCancelCause(context.Background())
 	j.ttrTimer = time.AfterFunc(j.TTR, func() { j.cancel(fmt.Errorf("%w: its time to run is over", session.ErrLost)) })
+	context.AfterFunc(j.ctx, func() { j.ttrTimer.Stop() }) // it would keep the body
+	if m.isLastTry() {
+		m.limits.tries = 0 // until handOver
+	}
 	// The commit continues after ctx is done. Otherwise the job could be reserved
 	// without the caller's knowledge.
-	if err := commit(context.WithoutCancel(ctx), client.DelOp(ready), j.write(j.Path)); err != nil {
-		j.ttrTimer.Stop()
+	err := commit(context.WithoutCancel(ctx), client.DelOp(ready), m.write(j.Path))
+	if errors.Is(err, client.ErrUnknownOutcome) {
+		j.returnLater()
+	}
+	if err != nil {
+		j.cancel(err)
 		return nil, err
 	}
-	detach := context.AfterFunc(span, func() { j.cancel(context.Cause(span)) })
-	// However the reservation ends, neither the span nor the timer may keep the body.
-	context.AfterFunc(j.ctx, func() { detach(); j.ttrTimer.Stop() })
 	return j, nil
+}
+
+// handOver prepares a reserved job for the caller of Reserve. If the job is already lost, handOver
+// gives it back, and returns session.ErrLost.
+//
+// The keeper can't tell a worker that has died from one that never got the reply to its
+// reservation. So the file of a last try lacks the limit of tries at first, and the keeper would not
+// bury the job. Only a worker that knows of its job adds the limit, with a second write.
+func (j *Job) handOver(ctx context.Context) error {
+	if j.isLastTry() {
+		// The job must run even without a reply, so keep most of the time for it.
+		ctx, cancel := context.WithTimeout(ctx, (j.Deadline()-j.owner.s.Now())/4)
+		defer cancel()
+		_ = j.Touch(ctx) // without the limit, a job that kills this worker gets one more try
+	}
+	if j.span.Err() != nil || j.ctx.Err() != nil {
+		j.returnLater()
+		return session.ErrLost
+	}
+	detach := context.AfterFunc(j.span, func() {
+		j.cancel(context.Cause(j.span))
+		j.endLater(j.owner.s.TTL()) // the worker has as much time to stop as the holder of a lock
+	})
+	context.AfterFunc(j.ctx, func() { detach() }) // the span would keep the body
+	return nil
 }
 
 // waitReady waits until a job is ready.

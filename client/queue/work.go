@@ -40,8 +40,9 @@ func (q *Queue) Work(ctx context.Context, s *session.Session, pause time.Duratio
 	}
 }
 
-// settle calls end until it succeeds or the job is no longer reserved.
-func (j *Job) settle(ctx context.Context, end func(ctx context.Context) error) error {
+// settle calls end until it succeeds or the job's context is done. A job that is still reserved then
+// is left to the session or the keeper.
+func (j *Job) settle(ctx context.Context, end ending) error {
 	if j.ctx.Err() != nil {
 		return nil
 	}
