@@ -3,15 +3,12 @@ package test
 import (
 	"os"
 	"os/exec"
-	"path"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
-	"time"
 
-	"github.com/doozer-store/doozer/client/election"
-	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/output"
@@ -66,63 +63,99 @@ func TestGoPage(t *testing.T) {
 	}
 }
 
-// TestElectionOnGoPage runs the election in docs/go.md with the page's own test.
+// electionImports are those of the functions that docs/go.md adds to its election.
+const electionImports = `package main
+
+import (
+	"context"
+	"database/sql"
+	"log"
+	"log/slog"
+	"net/http"
+	"sync/atomic"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/election"
+	"github.com/doozer-store/doozer/client/session"
+)
+`
+
+// TestElectionOnGoPage runs the election in docs/go.md with the page's own test, and the functions
+// that follow it with the test in testdata.
 func TestElectionOnGoPage(t *testing.T) {
-	need.Tier(t, need.Long)
+	need.Tier(t, need.All)
 	programs.DependOn(t, "..")
+	additions := electionImports
+	for n := 2; n <= 6; n++ {
+		additions += goCode(t, "docs/go.md", n)
+	}
 	dir := t.TempDir()
 	args := []string{"test", "-v"}
-	for i, name := range []string{"main.go", "main_test.go"} {
+	for name, code := range map[string]string{
+		"main.go": goCode(t, "docs/go.md", 1), "main_test.go": goCode(t, "docs/go.md", 7),
+		"additions.go": additions, "additions_test.go": readPage(t, "test/testdata/election/additions_test.go"),
+	} {
 		file := filepath.Join(dir, name)
-		if err := os.WriteFile(file, []byte(goCode(t, "docs/go.md", 1+i)), 0o644); err != nil {
+		if err := os.WriteFile(file, []byte(code), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		args = append(args, file)
 	}
 	out, err := exec.Command("go", args...).CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "--- PASS") {
-		t.Errorf("go test = %v, want a test that passes:\n%s", err, out)
+	if err != nil || strings.Count(string(out), "--- PASS") != 2 {
+		t.Errorf("go test = %v, want two tests that pass:\n%s", err, out)
 	}
 }
 
-// TestGoInReadme checks that the README's example waits while another program leads, and
-// then takes over.
+// TestGoInReadme runs two copies of the README's example, each in its own pid namespace, as in
+// containers. Neither can see the other exit, so the second would wait for the TTL unless the first
+// resigns.
 func TestGoInReadme(t *testing.T) {
-	need.Tier(t, need.All)
+	need.Linux(t, "pid namespaces")
+	need.Program(t, "unshare")
 	c := doozertest.Start(t, doozertest.Options{})
-	cmd := compile(t, goCode(t, "README.md", 0), c)
-
+	example := compile(t, goCode(t, "README.md", 0), c)
 	store := c.Client()
-	s, err := session.Open(t.Context(), store, session.TTL(time.Hour))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Close()
-	first, err := election.Campaign(t.Context(), s, "worker", "h1")
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	var out output.Buffer
-	cmd.Stdout = &out
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { cmd.Wait() }) // the end of the test's context kills it
-	poll.Until(t, "the example's place in the election", func() bool {
-		for f, err := range store.Walk(t.Context(), path.Dir(first.Path())+"/*") {
-			if err == nil && f.Path != first.Path() {
-				return true
+	candidates := func() (n int) {
+		for _, err := range store.Walk(t.Context(), "/lock/worker/e/*") {
+			if err != nil {
+				t.Fatal(err)
 			}
+			n++
 		}
-		return false
-	})
-	if got := out.String(); got != "" {
-		t.Fatalf("while h1 leads, the example prints %q, want nothing", got)
+		return n
+	}
+	start := func() (*exec.Cmd, *output.Buffer) {
+		out := new(output.Buffer)
+		cmd := exec.CommandContext(t.Context(), "unshare", "--map-root-user", "--pid", "--mount-proc", "--kill-child", example.Path)
+		cmd.Env = example.Env
+		cmd.Stdout = out
+		cmd.Stderr = t.Output()
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { cmd.Wait() }) // the end of the test's context kills it
+		return cmd, out
 	}
 
-	if err := first.Resign(t.Context()); err != nil {
+	first, firstOut := start()
+	poll.Until(t, "the first copy leads", func() bool { return firstOut.String() == "leading\n" })
+	_, secondOut := start()
+	poll.Until(t, "the second copy waits", func() bool { return candidates() == 2 })
+	if got := secondOut.String(); got != "" {
+		t.Fatalf("while the first copy leads, the second prints %q, want nothing", got)
+	}
+
+	// unshare ignores the signal, and doesn't pass it on.
+	if err := syscall.Kill(-first.Process.Pid, syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	poll.Until(t, "the example's takeover", func() bool { return strings.HasPrefix(out.String(), "leading\n") })
+	if err := first.Wait(); err != nil {
+		t.Error("the first copy has failed:", err)
+	}
+	if n := candidates(); n != 1 {
+		t.Errorf("%d candidates after the first copy has exited, want 1", n)
+	}
+	poll.Until(t, "the second copy leads", func() bool { return secondOut.String() == "leading\n" })
 }
