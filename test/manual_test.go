@@ -63,7 +63,7 @@ func TestGoPage(t *testing.T) {
 	}
 }
 
-// electionImports are those of the functions that docs/go.md adds to its election.
+// electionImports begins the file with the functions that docs/go.md adds to its election.
 const electionImports = `package main
 
 import (

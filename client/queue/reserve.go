@@ -213,9 +213,9 @@ func (q *Queue) reserve(ctx context.Context, by owner, m Message, name string,
 // handOver prepares a reserved job for the caller of Reserve. If the job is already lost, handOver
 // gives it back, and returns session.ErrLost.
 //
-// The keeper can't tell a worker that has died from one that never got the reply to its
-// reservation. So the file of a last try lacks the limit of tries at first, and the keeper would not
-// bury the job. Only a worker that knows of its job adds the limit, with a second write.
+// If a worker falls silent, the keeper doesn't know whether the reply to the reservation has reached
+// it. So the file of a last try lacks the limit of tries at first, and the keeper would not bury the
+// job. Only a worker that knows of its job adds the limit, with a second write.
 func (j *Job) handOver(ctx context.Context) error {
 	if j.isLastTry() {
 		// The job must run even without a reply, so keep most of the time for it.

@@ -40,8 +40,8 @@ func (q *Queue) Work(ctx context.Context, s *session.Session, pause time.Duratio
 	}
 }
 
-// settle calls end until it succeeds or the job's context is done. A job that is still reserved then
-// is left to the session or the keeper.
+// settle calls end until it succeeds or the job's context is done. If the job is still reserved then,
+// the session or the keeper ends the reservation.
 func (j *Job) settle(ctx context.Context, end ending) error {
 	if j.ctx.Err() != nil {
 		return nil

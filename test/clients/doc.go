@@ -54,7 +54,7 @@
 //	held      of                                held: true or false, without a request to a node
 //	lock-set  of, path, value                   rev
 //	release   of                                unlocks, resigns or leaves; LockLost if it was lost
-//	cancel    of                                cancels a pending lock, which fails with Cancelled
+//	cancel    of                                a pending lock or lead fails with Cancelled
 //	block     for_ms                            computes without yielding to the event loop
 //	fork                                        a forked child responds from now on
 //	end-child                                   the child exits, and the parent responds again

@@ -62,7 +62,10 @@ const verbs = {
     controllers.set(id, new AbortController())
     return keep(id, client.lock(name, { mode, limit, wait, signal: controllers.get(id).signal }))
   },
-  lead: ({ id, name, addr }) => keep(id, client.lead(name, addr)),
+  lead({ id, name, addr }) {
+    controllers.set(id, new AbortController())
+    return keep(id, client.lead(name, addr, { signal: controllers.get(id).signal }))
+  },
   join: ({ id, name, addr, meta }) => keep(id, client.join(name, addr, { meta })),
   members: async ({ name }) => ({ members: (await client.members(name)).map(({ addr }) => addr) }),
   held({ of }) {

@@ -19,7 +19,7 @@ import (
 // request and every reply on its way, also those that open a connection.
 const travel = 10 * time.Millisecond
 
-// A networkFault is what happens between a real client and real nodes.
+// A networkFault interrupts a call of a real client to real nodes.
 type networkFault struct {
 	name    string
 	cancels bool // the caller's context ends

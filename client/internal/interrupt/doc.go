@@ -3,7 +3,7 @@
 // that
 //
 //   - the call ends, with an error that a program can recognize, or outlasts the fault if it should;
-//   - the result tells whether a write took place, or says that this is unknown;
+//   - the result reports whether a write took place, or that this is unknown;
 //   - no file says that the program still waits, leads, serves or works;
 //   - a second attempt succeeds, and no goroutine outlives Close.
 //

@@ -26,7 +26,7 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
-// otherText is what the other program publishes.
+// otherText is the text of the other program as a leader.
 const otherText = "the-other"
 
 func fakeUses() []use[*world] {
@@ -55,7 +55,7 @@ func dead(fn func(w *world, s *session.Session) error) func(w *world) {
 	}
 }
 
-// countAll is for calls whose requests have contexts of their own.
+// countAll is for calls whose requests don't use the caller's context.
 func countAll(w *world) { w.faulty.countAll.Store(true) }
 
 func sessionUses() []use[*world] {

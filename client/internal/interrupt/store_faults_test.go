@@ -11,7 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 )
 
-// A storeFault is what happens at one request to a fakestore.
+// A storeFault interrupts one request to a fakestore.
 type storeFault struct {
 	name    string
 	cancels bool // the caller's context ends

@@ -43,7 +43,7 @@ type use[W any] struct {
 	check func(w W, err error)
 	// waits is set if the call must outlast an outage.
 	waits bool
-	// sentinel, if not nil, is an error with which the call may fail, besides those of an outage.
+	// sentinel, if not nil, is a further error that the call may return.
 	sentinel error
 	// quick is set if the row belongs to the first tier.
 	quick bool

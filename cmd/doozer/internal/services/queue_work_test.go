@@ -38,7 +38,7 @@ func TestJobThatTheGuardHasStopped(t *testing.T) {
 				return nil
 			}})
 		}
-		stderr := clitest.Of(finish).Do("", "", "finish").Stderr.String()
+		stderr := clitest.Of(finish).Do("unused:1", "", "finish").Stderr.String()
 		if m, err := q.Peek(t.Context(), queue.Ready); err != nil || m.Tries != 1 || !strings.Contains(stderr, "will be retried") {
 			t.Errorf("%+v, %v; want a job with a failed try; stderr: %s", m, err, stderr)
 		}
