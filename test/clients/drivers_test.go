@@ -35,7 +35,7 @@ var drivers = []driver{
 // usualGroups limits two drivers to some files of scenarios, unless -client names them.
 // They share their code for requests with the driver python, which runs all files.
 var usualGroups = map[string][]string{
-	"asyncio": {"bursts", "files", "locks", "services", "watches"},
+	"asyncio": {"bursts", "elections", "files", "locks", "services", "watches"},
 	"gevent":  {"bursts", "forks", "locks", "tls"},
 }
 
