@@ -165,7 +165,7 @@ func TestPoolAtUnixSocket(t *testing.T) {
 
 	// The pool notices that an idle connection was closed, so even DoOnce succeeds. Only a Unix
 	// socket is certain to report that at once.
-	r.Close()
+	r.Conn.(*net.UnixConn).CloseWrite()
 	call = begin(t.Context(), p.DoOnce, getA)
 	f.accept("GET a").reply("+2")
 	call.want(t, "2", nil)
@@ -186,7 +186,7 @@ func TestPoolDeadline(t *testing.T) {
 			defer cancel()
 			err := begin(ctx, p.Do, getA).results(t)[0].Err
 			switch {
-			case errors.Is(err, os.ErrDeadlineExceeded) && !strings.HasPrefix(err.Error(), "write"):
+			case errors.Is(err, os.ErrDeadlineExceeded) && strings.HasPrefix(err.Error(), "read"):
 				f.expect("PING")
 			case !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, context.DeadlineExceeded):
 				t.Errorf("got %v, want a timeout", err)
@@ -315,17 +315,19 @@ func TestPoolCallsDontWait(t *testing.T) {
 	t.Parallel()
 	f := startFakeRedis(t)
 	p := f.pool(nil)
-	var last pendingCall
-	var r request
-	for range poolSize {
-		last = begin(t.Context(), p.Do, getA)
-		r = f.accept("GET a")
+	var calls [poolSize]pendingCall
+	var requests [poolSize]request
+	for i := range poolSize {
+		calls[i] = begin(t.Context(), p.Do, getA)
+		requests[i] = f.accept("GET a")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	begin(ctx, p.Do, getA).want(t, "", context.DeadlineExceeded)
-	r.reply("+1")
-	last.want(t, "1", nil)
+	for i, call := range slices.Backward(calls[:]) {
+		requests[i].reply("+1")
+		call.want(t, "1", nil)
+	}
 }
 
 // TestPoolCancel checks that a cancelled call sends nothing more, but waits for what it has sent.
