@@ -14,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestFullStore checks that one failover after another succeeds in a full store, and is
@@ -131,7 +132,7 @@ func TestSmallerStore(t *testing.T) {
 		nodes[0].WaitReady()
 		nodes[1].Crash()
 		nodes[2].Crash()
-		for range 3 {
+		for range need.Size(1, 3) {
 			synctest.Sleep(15 * time.Second)
 			nodes[0].Crash()
 			synctest.Sleep(time.Minute)
