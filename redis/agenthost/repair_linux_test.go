@@ -209,11 +209,9 @@ func TestRepairOfRealRedis(t *testing.T) {
 			t.Fatal(out)
 		}
 		s.Run()
-		s.Until("Redis has loaded its data", func() bool { return s.Info("loading") == "0" })
 		s.Do("INCR", "later")
 		s.Kill()
 		s.Run()
-		s.Until("Redis has loaded its data", func() bool { return s.Info("loading") == "0" })
 		if got, want := s.Do("MGET", "file", "later", "torn"), fmt.Sprint([]any{i + 1, i + 1, nil}); got != want {
 			t.Errorf("after %.60q: %s, want %s", end, got, want)
 		}

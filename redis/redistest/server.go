@@ -87,7 +87,7 @@ func Start(t testing.TB, lines ...string) *Server {
 	return s
 }
 
-// Run starts the process, which must not be running, and waits until it responds.
+// Run starts the process, which must not be running, and waits until it has loaded its data.
 func (s *Server) Run() { s.t.Helper(); s.RunWith() }
 
 // RunWith is like Run, with additional arguments.
@@ -110,8 +110,9 @@ func (s *Server) RunWith(args ...string) {
 		close(ended)
 	}()
 	for deadline := time.Now().Add(limit); ; {
-		info, err := s.Try("INFO", "server")
-		if err == nil && strings.Contains(info, fmt.Sprintf("process_id:%d\r\n", cmd.Process.Pid)) {
+		info, err := s.Try("INFO")
+		isOurs := strings.Contains(info, fmt.Sprintf("process_id:%d\r\n", cmd.Process.Pid))
+		if isOurs && strings.Contains(info, "\nloading:0") {
 			return
 		}
 		select {
