@@ -43,8 +43,8 @@ func TestFormerLeadersCalls(t *testing.T) {
 		for name, err := range map[string]error{
 			"Set": setErr, "Proclaim": l.Proclaim(l.Context(), "q"), "Check": l.Check(l.Context()), "Check in the outage": l.Check(t.Context()),
 		} {
-			if !errors.Is(err, session.ErrLost) {
-				t.Errorf("%s = %v, want ErrLost", name, err)
+			if !errors.Is(err, session.ErrLost) || !errors.Is(err, context.Cause(l.Context())) {
+				t.Errorf("%s = %v, want ErrLost with its reason", name, err)
 			}
 		}
 		if files := st.Files("/b"); len(files) > 0 {
@@ -57,10 +57,12 @@ func TestFormerLeadersCalls(t *testing.T) {
 // text of the next leader along.
 func TestLostTermIsRetracted(t *testing.T) {
 	for name, lose := range map[string]func(*fakestore.Store, *sessiontest.Program, *Leadership){
-		"outage": func(_ *fakestore.Store, p *sessiontest.Program, _ *Leadership) {
+		"outage": func(_ *fakestore.Store, p *sessiontest.Program, l *Leadership) {
 			p.Client.Cut()
 			time.Sleep(ttl)
 			p.Client.Heal()
+			time.Sleep(time.Second)
+			_ = l.Proclaim(context.Background(), "late") // the store accepts it while the entry exists
 		},
 		"expired session": func(st *fakestore.Store, p *sessiontest.Program, _ *Leadership) { st.Del(session.PathOf(p.ID())) },
 		"deleted entry":   func(st *fakestore.Store, _ *sessiontest.Program, l *Leadership) { st.Del(l.Path()) },
