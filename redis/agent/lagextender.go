@@ -60,7 +60,7 @@ func (le *lagExtender) run(ctx context.Context) {
 		}
 		// Redis drops the rest of a round with its connection.
 		conf := le.conf()
-		err = errors.Join(err, le.redis.set(ctx, lagSetting, conf.GateLagS))
+		_ = le.redis.set(ctx, lagSetting, conf.GateLagS) // the next round sets it again
 		if errors.Is(err, replica.ErrRefused) && !warned {
 			warned = true
 			le.log.Warn("Redis may reject writes after a slow command; the agent needs the rights +xread %R~"+graceKey, "err", err)
