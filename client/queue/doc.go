@@ -14,7 +14,7 @@
 //
 // Reserve and the methods of Job do the same in single steps. If a signal cancels
 // ctx, call Done with another context, such as context.WithoutCancel(ctx).
-// Otherwise Done fails, and if the program exits, another worker processes the job again.
+// Otherwise Done fails, and another worker processes the job again.
 //
 // Use this package for work that must not be lost, with up to a few hundred jobs
 // per second and a few thousand waiting jobs. Every state change of a job is a
@@ -50,10 +50,11 @@
 //	err = q.BuryAfter(5, time.Minute).Work(ctx, s, time.Minute, sendJob)
 //
 // A job is never buried before a worker has got it. To ensure that, its last try costs one
-// more write.
+// more write. If the worker dies before that write, the job gets another try.
 //
 // If the store is unavailable for so long that a job's context is cancelled, the worker has one
-// TTL to stop. Its session then records a failed try, as soon as the store is back.
+// TTL to stop. Its session then records a failed try, as soon as the store is back. A worker that can't
+// stop keeps the job if it calls Touch in that time, with another context.
 //
 // Waiting workers form a queue too, and the first one gets the next job. If its
 // machine dies or is suspended, the workers behind it wait until its session has

@@ -190,6 +190,7 @@ func (q *Queue) reserve(ctx context.Context, by owner, m Message, name string,
 	m.delay = 0
 	m.limits = q.limits
 	j := &Job{Message: m, q: q, owner: by, span: span}
+	j.ending = j.moving(m.failed(noContact))
 	j.ttrDeadline.Store(int64(by.s.Now() + m.TTR))
 	j.ctx, j.cancel = context.WithCancelCause(context.Background())
 	j.ttrTimer = time.AfterFunc(j.TTR, func() { j.cancel(fmt.Errorf("%w: its time to run is over", session.ErrLost)) })
@@ -217,11 +218,8 @@ func (q *Queue) reserve(ctx context.Context, by owner, m Message, name string,
 // it. So the file of a last try lacks the limit of tries at first, and the keeper would not bury the
 // job. Only a worker that knows of its job adds the limit, with a second write.
 func (j *Job) handOver(ctx context.Context) error {
-	if j.isLastTry() {
-		// The job must run even without a reply, so keep most of the time for it.
-		ctx, cancel := context.WithTimeout(ctx, (j.Deadline()-j.owner.s.Now())/4)
-		defer cancel()
-		_ = j.Touch(ctx) // without the limit, a job that kills this worker gets one more try
+	if j.isLastTry() && ctx.Err() == nil { // a caller that has given up may not run the job
+		j.writeLimit(ctx)
 	}
 	if j.span.Err() != nil || j.ctx.Err() != nil {
 		j.returnLater()
@@ -233,6 +231,20 @@ func (j *Job) handOver(ctx context.Context) error {
 	})
 	context.AfterFunc(j.ctx, func() { detach() }) // the span would keep the body
 	return nil
+}
+
+// writeLimit adds the limit of tries to the job's file. The job must run even without a reply, so
+// the write continues in the background after a quarter of the remaining time.
+func (j *Job) writeLimit(ctx context.Context) {
+	waiting, stop := context.WithTimeout(ctx, (j.Deadline()-j.owner.s.Now())/4)
+	defer stop()
+	op := j.write(j.Path)
+	ttr := j.TTR
+	j.owner.s.Go(func(ctx context.Context) {
+		defer stop()
+		_ = j.touch(ctx, op, ttr) // without the limit, a job that kills this worker gets one more try
+	})
+	<-waiting.Done()
 }
 
 // waitReady waits until a job is ready.

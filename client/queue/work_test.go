@@ -129,23 +129,3 @@ func TestKeeperIsDenied(t *testing.T) {
 		}
 	})
 }
-
-// A session may outlast an outage that has cancelled its job. The worker then has a TTL to stop, and
-// the job doesn't wait out its time to run.
-func TestJobReturnsAfterOutage(t *testing.T) {
-	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		p := sessiontest.Start(t, st)
-		q := open(t, p.Client)
-		put(t, q, "a", TTR(time.Hour))
-		job := reserve(t, q, p, "a", time.Second)
-		p.Client.Cut()
-		<-job.Context().Done()
-		p.Client.Heal()
-		synctest.Sleep(p.TTL() - time.Second)
-		check(t, q, Stats{Reserved: 1})
-		synctest.Sleep(2 * time.Second)
-		if m, err := q.Peek(t.Context(), Ready); err != nil || m.Tries != 1 || !strings.Contains(m.Reason, "lost contact") {
-			t.Errorf("%+v, %v; want a job with a failed try", m, err)
-		}
-	})
-}

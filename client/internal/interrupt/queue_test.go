@@ -121,12 +121,14 @@ func workerUses() []use[*world] {
 			if err != nil {
 				return err
 			}
-			w.count++
+			if ctx.Err() == nil { // otherwise the call must leave a failed try
+				w.count++
+			}
 			return end(job, ctx)
 		}, check: func(w *world, _ error) {
 			got, err := w.queue(w.healthy).Stats(w.Context())
 			w.must(err)
-			if w.count > 0 && got != want {
+			if w.count > 0 && got != want || w.count == 0 && got != (queue.Stats{Ready: 1}) {
 				w.Errorf("after %s, the queue has %+v", name, got)
 			}
 			putting(1)(w)
