@@ -18,7 +18,7 @@ import (
 var mixedFaults = []string{"kill-redis", "kill-both", "cut-master", "empty-restart", "switch", "restart-redis"}
 
 // releasedAgent is the program of the previous release.
-const releasedAgent = "doozer-0.9.0"
+const releasedAgent = "doozer-0.10.0"
 
 // installed returns the path of a program that ./install has installed.
 func installed(t *testing.T, name string) string {

@@ -84,12 +84,12 @@ func loseTwoVolumes(n namespace) {
 	n.restore(blocks[1], saved, "green")
 }
 
-// testFromPrevious begins with the manifests and the programs of 0.9.0.
+// testFromPrevious begins with the manifests and the programs of 0.10.0.
 func testFromPrevious(n namespace) {
-	n.step("start 0.9.0", func(n namespace) {
-		n.pushRelease(*oldSource, "0.9.0")
+	n.step("start 0.10.0", func(n namespace) {
+		n.pushRelease(*oldSource, "0.10.0")
 		n.run("cp -r %q/packaging/kubernetes ~/old", *oldSource)
-		n.edit("../old/image/kustomization.yaml", n.section("Build the image", "v1", "0.9.0")[1])
+		n.edit("../old/image/kustomization.yaml", n.section("Build the image", "v1", "0.10.0")[1])
 		n.enter(n.section("Start the nodes", gitOpsSync, "kubectl apply -k ~/old")[0])
 		n.run("kubectl apply -f ~/old/founded.yaml")
 		n.follow("Start the archiver")

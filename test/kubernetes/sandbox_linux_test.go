@@ -14,10 +14,10 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
-// oldRelease is the commit of version 0.9.0.
-const oldRelease = "41d9cb87"
+// oldRelease is the commit of version 0.10.0.
+const oldRelease = "58bc206b"
 
-var oldSource = flag.String("old-source", "", "`directory` with the source of 0.9.0; the test sets this when it enters the sandbox")
+var oldSource = flag.String("old-source", "", "`directory` with the source of 0.10.0; the test sets this when it enters the sandbox")
 
 var baseImage = flag.String("base-image", "", "`file` with a Debian system; the test sets this when it enters the sandbox")
 

@@ -5,7 +5,7 @@
 // For arm64, qemu stands in for the processor, whose weaker memory model it does not imitate.
 //
 // The tests of the image type the commands of docs/install.md. They kill a node, change all
-// addresses, and upgrade the nodes from 0.9.0. TestImage also builds the container for exec of
+// addresses, and upgrade the nodes from 0.10.0. TestImage also builds the container for exec of
 // docs/config.md, on the machine's Python. TestPublish pushes the images of a release to a registry
 // on loopback, and runs them. The tests have no network, cgroups or systemd, so:
 //

@@ -22,8 +22,8 @@ const (
 	sourcesEnv = "DOOZER_TEST_SOURCES"
 	// installedEnv is set in the sandbox too. It names the directory with what .ci/setup has installed.
 	installedEnv = "DOOZER_TEST_INSTALLED"
-	// oldRelease is the commit of version 0.9.0.
-	oldRelease = "41d9cb87"
+	// oldRelease is the commit of version 0.10.0.
+	oldRelease = "58bc206b"
 	// hangTimeout limits a script, which may compile everything. Only a hang exceeds it.
 	hangTimeout = 20 * time.Minute
 )

@@ -133,7 +133,7 @@ func source(t *testing.T, release string) string {
 }
 
 // previousRelease is the newest release in testdata. Tests compile no other release.
-const previousRelease = "41d9cb87"
+const previousRelease = "58bc206b"
 
 // buildCurrent builds the programs of this tree.
 func buildCurrent(t *testing.T) programs { return programs{current.Doozerd(t), current.Doozer(t)} }
