@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/doozer-store/doozer/internal/sys/procfs"
 )
 
 // clockTick is the unit of times in /proc. Linux uses hundredths of a second on all
@@ -41,7 +43,7 @@ func Find(addr net.Addr, dir string, in map[string]string) Process {
 	}
 	temp := "temp-" + in["process_id"] + ".rdb"
 	unknown := Process{files: []string{filepath.Join(dir, temp)}}
-	if !isLocal(addr) {
+	if !isLocal(addr) || !procfs.IsOwn() {
 		return unknown
 	}
 	name, err := programOf(in["process_id"])

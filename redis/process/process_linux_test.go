@@ -92,6 +92,28 @@ func TestProcessByItsSocket(t *testing.T) {
 	}
 }
 
+// An agent whose /proc belongs to another pid namespace sees its Redis there, but the pid means
+// nothing to its signals. It must not take that Redis for killed.
+func TestProcOfAnotherNamespace(t *testing.T) {
+	const variable = "DOOZER_TEST_REDIS"
+	if asked := os.Getenv(variable); asked != "" { // runs in the namespace
+		f := strings.Fields(asked)
+		p := Find(tcpAddr(f[0]), "/", map[string]string{"tcp_port": f[1], "process_id": f[2]})
+		if sent, err := p.Kill(t.Context()); sent || err != ErrUnknown {
+			t.Errorf("Kill = %t, %v; want %v", sent, err, ErrUnknown)
+		}
+		return
+	}
+	t.Parallel()
+	need.Program(t, "unshare")
+	s := redistest.Start(t)
+	agent := exec.Command("unshare", "--map-root-user", "--pid", "--kill-child", os.Args[0], "-test.run=^"+t.Name()+"$")
+	agent.Env = append(os.Environ(), variable+"="+s.Addr+" "+s.Port+" "+s.Info("process_id"))
+	if out, err := agent.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
+}
+
 // TestInContainer checks what an agent can do with the first process of another container.
 func TestInContainer(t *testing.T) {
 	dir := t.TempDir()
