@@ -67,7 +67,7 @@ func (s *script) run() (outlived bool) {
 // awaitProbe waits until the script is ready, and its guard has a signalProbe.
 func (s *script) awaitProbe() {
 	s.await("ready")
-	until(func() bool { return slices.ContainsFunc(childrenOf(strconv.Itoa(s.guard.cmd.Process.Pid)), isProbe) })
+	until(func() bool { return slices.ContainsFunc(readProcessTree()(s.guard.cmd.Process.Pid), isProbe) })
 }
 
 // isProbe reports whether a process runs the script of the probe. Before that, a new child

@@ -36,18 +36,20 @@ func (gp *guardProcess) termServer() {
 		gp.termWorkersAt = min(gp.termWorkersAt, session.BootTime()+workerWait)
 	}
 	clear(gp.gotTerm) // a second signal is passed on too
-	for _, pid := range slices.DeleteFunc(orphans(gp.pid), isOther) {
-		gp.termRecipients(pid)
+	if pids := slices.DeleteFunc(orphans(gp.pid), isOther); len(pids) > 0 {
+		gp.termRecipients(pids)
+	} else {
+		gp.signalGroup(syscall.SIGTERM) // /proc may hide the server
 	}
 	gp.gotTerm[gp.pid] = true       // also if it has exited: see isDaemon
 	gp.signalGroup(syscall.SIGCONT) // the server may wait for a worker that is suspended
 }
 
-// termRecipients sends SIGTERM to the recipients of a process that have not got it. It finds all
-// of them first, because a trap may start a program at once.
-func (gp *guardProcess) termRecipients(pid int) {
+// termRecipients sends SIGTERM to the recipients of some processes that have not got it. It finds
+// all of them first, because a trap may start a program at once.
+func (gp *guardProcess) termRecipients(pids []int) {
 	gp.acceptBy = session.BootTime() + acceptTime
-	for _, pid := range recipients(pid) {
+	for _, pid := range recipients(pids) {
 		if !gp.gotTerm[pid] {
 			gp.gotTerm[pid] = true
 			sendSignal(pid, syscall.SIGTERM)
@@ -67,15 +69,18 @@ func (gp *guardProcess) advanceServer(now time.Duration) {
 		return
 	}
 	isLate := isLost || now >= min(gp.termWorkersAt, gp.killAt-gp.grace()/workerGraceDivisor)
-	adopted := orphans(gp.pid)
+	var due []int
 	for _, pid := range gp.workers {
 		if gp.gotTerm[pid] || groupOf(pid) != gp.pid {
 			continue
 		}
-		isUnattended := slices.Contains(adopted, pid) || now >= gp.acceptBy && parentBlocksTerm(pid)
+		isUnattended := isAdopted(pid) || now >= gp.acceptBy && parentBlocksTerm(pid)
 		if isLate || isUnattended {
-			gp.termRecipients(pid)
+			due = append(due, pid)
 		}
+	}
+	if len(due) > 0 {
+		gp.termRecipients(due)
 	}
 }
 

@@ -62,6 +62,7 @@ func newServer(t *testing.T, command string, prepare func(*script)) *script {
 	s.Stop = stop
 	s.Started = func(int) {
 		s.awaitProbe()
+		s.hideListsIfAsked()
 		if prepare != nil {
 			prepare(s)
 		}
