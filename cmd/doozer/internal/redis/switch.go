@@ -43,8 +43,8 @@ promote.
 If the master has failed, or fails meanwhile, the agents elect one instead. That
 can lose writes like any failover, and switch prints a warning.
 
-If the command does not complete within --timeout, it is withdrawn, unless an
-agent has already started it.`,
+After --timeout or Ctrl-C, switch tries to withdraw the command. An agent may
+still carry it out, so check 'doozer redis status' before you repeat it.`,
 		Examples: []string{"doozer redis switch", "doozer redis switch --group cache --to b", "doozer redis switch -o json | jq .took_ms"},
 		Args:     cli.Args(),
 		Exit:     exitRedis,
@@ -100,12 +100,16 @@ func (c *command) sendCommand(ctx context.Context, f *redisFlags, cmd failover.C
 		if before.Epoch == 0 {
 			return fmt.Errorf("%w: the group has not elected its first master yet", failover.ErrRefused)
 		}
-		v, err := failover.Ask(ctx, db, group, cmd)
-		if err != nil && ctx.Err() != nil {
-			return c.unknownOutcome(ctx, db, cmd, before)
-		}
+		wait, err := failover.Submit(ctx, db, group, cmd)
 		if err != nil {
 			return err
+		}
+		v, err := wait(ctx)
+		if errors.Is(err, failover.ErrRefused) {
+			return err
+		}
+		if err != nil {
+			return c.unknownOutcome(ctx, db, cmd, before)
 		}
 		j := masterJSON{
 			Group: v.Group, Node: v.Register.Node, Addr: v.Register.Addr, Epoch: v.Epoch, Prev: cmp.Or(before.Register.Node, before.Register.Prev),
@@ -125,8 +129,9 @@ func (c *command) sendCommand(ctx context.Context, f *redisFlags, cmd failover.C
 	})
 }
 
-// unknownOutcome reports what is known about a command that did not complete in
-// time. The agents may still execute it. The check has its own time limit.
+// unknownOutcome reports what is known about a command that was written, and did not complete.
+// Even a withdrawal doesn't stop an agent whose write of the register is on its way. The check has
+// its own time limit.
 func (c *command) unknownOutcome(ctx context.Context, db *client.Client, cmd failover.Cmd, before failover.View) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askedTimeout)
 	defer cancel()
@@ -144,9 +149,9 @@ func (c *command) unknownOutcome(ctx context.Context, db *client.Client, cmd fai
 	case started:
 		state = fmt.Sprintf("it started at epoch %d", register.Rev)
 	case errors.Is(err, client.ErrNotExist):
-		state = "it was withdrawn before an agent started it"
+		state = "it is withdrawn, but an agent that has already read it may still start it"
 	case err == nil:
 		state = "it is still waiting for an agent"
 	}
-	return fmt.Errorf("%w: %s did not complete within --timeout: %s; see 'doozer redis status'", client.ErrUnknownOutcome, cmd.Verb, state)
+	return fmt.Errorf("%w: %s did not complete: %s; see 'doozer redis status'", client.ErrUnknownOutcome, cmd.Verb, state)
 }
