@@ -108,7 +108,7 @@ func recordCommands(t *testing.T, dir string, c *testbed.Cluster, old programs) 
 	t.Helper()
 	var out strings.Builder
 	for _, line := range commands {
-		got := play(t, c.URI(), old, line[2:])
+		got := play(t, c.URI(), old, patient.Replace(line[2:]))
 		fmt.Fprintf(&out, "%s\n", line)
 		for l := range strings.Lines(got.output) {
 			fmt.Fprintf(&out, "| %q\n", strings.TrimSuffix(l, "\n"))
