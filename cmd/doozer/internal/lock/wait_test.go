@@ -2,7 +2,9 @@ package lock
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -314,4 +316,31 @@ func TestWaitEndsInRequest(t *testing.T) {
 			}
 		}
 	})
+}
+
+// If lock --keep fails, a lock that never expires may remain. The error must say so, and name its token.
+func TestKeepWithoutReply(t *testing.T) {
+	for _, interruptAfter := range []time.Duration{time.Second, time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			p := sessiontest.Start(t, fakestore.New())
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			var token int64
+			h := &holder{c: &command{&cli.Env{Subject: "x"}}, keepsLock: true}
+			h.acquire = func(ctx context.Context, s *session.Session, _ bool) (turn, error) {
+				held, err := lock.Try(ctx, s, "x")
+				if err != nil {
+					t.Fatal(err)
+				}
+				token = held.Token()
+				p.Client.Fault(func(_, _ string) fakestore.Fault { return fakestore.LoseReply })
+				time.AfterFunc(interruptAfter, cancel)
+				return held, nil
+			}
+			_, err := h.runInTurn(ctx, p.Session)
+			if !errors.Is(err, client.ErrUnknownOutcome) || !strings.HasSuffix(cli.ErrorText(err), fmt.Sprint("--break ", token)) {
+				t.Errorf("interrupted after %v: %v; want an unknown outcome and the token %d", interruptAfter, err, token)
+			}
+		})
+	}
 }
