@@ -202,11 +202,11 @@ func TestRealVerbs(t *testing.T) {
 		{Line: "cluster ready", Status: 1, Stderr: `.*writes need every voter: a\n`},
 		{Line: "cluster size x", Status: 64},
 		{Line: "cluster x", Status: 64},
-		{Line: "cluster size 3", Stdout: rev}, {Line: "cluster size 3", Stderr: `doozer: .*nothing was written\n`},
+		{Line: "cluster size 3", Stdout: rev}, {Line: "cluster size 3", Stderr: `doozer: size: already requested or in effect\n`},
 		{Line: "cluster remove a", Status: 2, Stderr: `.*a is the last node that answers: all data would be lost.*`},
 		{Line: "cluster remove none", Status: 2, Stderr: `.*there is no node "none".*\n`},
-		{Line: "cluster swap a a", Status: 2}, {Line: "cluster keep a", Stderr: `.*nothing was written\n`},
-		{Line: "cluster level 4", Stderr: `.*nothing was written\n`},
+		{Line: "cluster swap a a", Status: 2}, {Line: "cluster keep a", Stderr: `.*or in effect\n`},
+		{Line: "cluster level 4", Stderr: `.*or in effect\n`},
 		{Line: "cluster level 999", Status: 2, Stderr: `.*node a speaks up to level.*\n`},
 		{Line: "cluster level x", Status: 64},                            // TestRealCluster has more
 		{Line: "forget /never", Status: 3}, {Line: "forget", Status: 64}, // TestForget has more

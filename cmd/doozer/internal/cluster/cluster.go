@@ -143,8 +143,8 @@ func (c *command) request(ctx context.Context, db *client.Client, w client.Membe
 	if err != nil {
 		return err
 	}
-	if rev == 0 {
-		c.Warn("already requested or in effect; nothing was written")
+	if rev == 0 { // perhaps by this call, at a node whose reply was lost
+		c.Warn("already requested or in effect")
 		return nil
 	}
 	number := func(revs cli.RevsJSON) any { return revs.Rev } // scripts expect no object here

@@ -185,7 +185,7 @@ func (c *command) awaitFlag(ctx context.Context, db *client.Client, group, name 
 		return fmt.Errorf("the flag was changed at rev %d, but after %v these programs of %s may still use an earlier value: %s",
 			rev, c.Timeout.Limit, group, missing())
 	case err != nil:
-		return fmt.Errorf("the flag was changed at rev %d, but: %w", rev, err)
+		return cli.Exit(cli.StatusError, fmt.Errorf("the flag was changed at rev %d, but: %w", rev, err))
 	}
 	return nil
 }
