@@ -50,7 +50,7 @@ func TestOtherNamespaces(t *testing.T) {
 	}
 }
 
-// playHolder prints its record again and again, until nobody reads it.
+// playHolder prints its record again and again, until the waiter has exited.
 func playHolder(t *testing.T) {
 	host, err := os.Hostname()
 	if err != nil {

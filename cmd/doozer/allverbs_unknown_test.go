@@ -92,7 +92,7 @@ func writeRows(dir string) []writeRow {
 	}
 }
 
-// admitsWrite matches an error that tells of a write, or of one that may have happened.
+// admitsWrite matches an error that reports a write, or an unknown outcome.
 var admitsWrite = regexp.MustCompile(`outcome unknown|perhaps up to|\d+ \w+ were|was changed at rev|is forgotten`)
 
 // TestNoWriteIsHidden loses all replies from some request on, for a verb's first write and for each
@@ -196,7 +196,7 @@ func deafFrom(n clitest.Node, k int, began func()) (_ *clitest.Node, isDeaf *ato
 	return &n, isDeaf
 }
 
-// connectFirst completes the handshake before a change of members, which has a connection of its own.
+// connectFirst completes the handshake before a change of members, which has its own connection.
 func connectFirst(ctx context.Context, method string, req, res any, cc *grpc.ClientConn, next grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	if isWrite(req) {
 		cc.Connect()
