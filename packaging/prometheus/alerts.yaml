@@ -101,14 +101,19 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has a warning of the kind {{ $labels.kind }}: see 'doozer status'"}
       # A program needs a person: a change has stopped, a cron job is overdue, a flag is rejected, and
-      # more. Redis groups have their own alerts if their agents are scraped.
+      # more. A Redis group counts even if its agents have their own alerts, because the count doesn't
+      # say which groups are scraped. Only those that an agent reports as paused are left to DoozerRedisPaused.
       - alert: DoozerProblem
         # All nodes count the same problems, so one alert for each cluster and kind is enough.
         # A deployment may wait for a lock that another one keeps, so locks get an hour.
         expr: |
           max by (job, cluster_id, kind) (
             (
-              (doozer_problems{kind!="lock"} unless (doozer_problems{kind="redis"} and on () up{job="doozer-redis"}))
+              doozer_problems{kind!="lock"}
+                unless (
+                  doozer_problems{kind="redis"}
+                    <= scalar(count(max by (job, group) (doozer_redis_paused and doozer_redis_view_fresh == 1) == 1))
+                )
                 or min_over_time(doozer_problems{kind="lock"}[1h])
             )
               * on (job, instance) group_left (cluster_id) doozer_history_info
@@ -134,10 +139,12 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The last backup of the archiver {{ $labels.instance }} failed or does not load"}
       # The copy that 'doozer load' keeps in another cluster is behind. The copy or its source is down.
+      # It must be in a job named doozer-copy.
       - alert: DoozerCopyBehind
-        expr: doozer_copy_lag_seconds > 60
+        expr: doozer_copy_lag_seconds > 60 or up{job="doozer-copy"} == 0
+        for: 2m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }}: the copy of 'doozer load' is {{ $value | humanizeDuration }} behind its source"}
+        annotations: {summary: "{{ $labels.instance }}: the copy of 'doozer load' is {{ if $value }}{{ $value | humanizeDuration }} behind its source{{ else }}down{{ end }}"}
       # The clock of a node differs from the clocks of a majority.
       - alert: DoozerClockWrong
         expr: abs(doozer_clock_offset_seconds) > 5

@@ -205,7 +205,7 @@ tests:
       - eval_time: 2m
         alertname: DoozerWarning
 
-  - name: a change stops, a lock holder dies and is swept, and a Redis group has problems
+  - name: a change stops, a lock has a waiter for some minutes, and a Redis group has problems
     interval: 1m
     input_series:
       - {series: 'doozer_history_info{job="doozer",instance="a",cluster_id="c1",history="h1"}', values: "1x20"}
@@ -213,8 +213,7 @@ tests:
       - {series: 'doozer_problems{job="doozer",instance="a",kind="rollout"}', values: "2x9 0x10"}
       - {series: 'doozer_problems{job="doozer",instance="b",kind="rollout"}', values: "2x9 0x10"}
       - {series: 'doozer_problems{job="doozer",instance="a",kind="lock"}', values: "0x2 1x3 0x14"}
-      - {series: 'doozer_problems{job="doozer",instance="a",kind="redis"}', values: "1x20"}
-      - {series: 'up{job="doozer-redis",instance="r"}', values: "_x10 1x10"}
+      - {series: 'doozer_problems{job="doozer",instance="a",kind="redis"}', values: "1x9 0x10"}
     alert_rule_test:
       - {eval_time: 4m, alertname: DoozerProblem}
       - eval_time: 6m
@@ -225,6 +224,22 @@ tests:
           - exp_labels: {severity: warning, job: doozer, cluster_id: c1, kind: redis}
             exp_annotations: {summary: "Problems of the kind redis: 1. 'doozer problems' names them, and the first step"}
       - {eval_time: 11m, alertname: DoozerProblem}
+
+  - name: a Redis group is paused, and later one fails whose agents nobody scrapes
+    interval: 1m
+    input_series:
+      - {series: 'doozer_history_info{job="doozer",instance="a",cluster_id="c1",history="h1"}', values: "1x20"}
+      - {series: 'doozer_problems{job="doozer",instance="a",kind="redis"}', values: "1x9 2x10"}
+      - {series: 'up{job="doozer-redis",instance="r"}', values: "1x20"}
+      - {series: 'doozer_redis_paused{job="doozer-redis",instance="r",group="cache"}', values: "1x20"}
+      - {series: 'doozer_redis_view_fresh{job="doozer-redis",instance="r",group="cache"}', values: "1x20"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: DoozerProblem}
+      - eval_time: 16m
+        alertname: DoozerProblem
+        exp_alerts:
+          - exp_labels: {severity: warning, job: doozer, cluster_id: c1, kind: redis}
+            exp_annotations: {summary: "Problems of the kind redis: 2. 'doozer problems' names them, and the first step"}
 
   - name: a deployment waits for another one
     interval: 1m
@@ -278,7 +293,6 @@ tests:
       - {series: 'doozer_warning{job="doozer",instance="a",kind="access"}', values: "1x5"}
       - {series: 'doozer_warning{job="doozer",instance="a",kind="audit"}', values: "1x5"}
       - {series: 'doozer_warning{job="doozer",instance="b",kind="audit"}', values: "0x5"}
-      - {series: 'doozer_copy_lag_seconds{job="copy",instance="us"}', values: "1 1 30 90"}
     alert_rule_test:
       - eval_time: 3m
         alertname: DoozerAccessExpires
@@ -290,13 +304,22 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: doozer, instance: a, kind: audit}
             exp_annotations: {summary: "a has a warning of the kind audit: see 'doozer status'"}
-      - eval_time: 2m
-        alertname: DoozerCopyBehind
-      - eval_time: 3m
+
+  - name: one copy lags, one dies, and one restarts
+    interval: 1m
+    input_series:
+      - {series: 'doozer_copy_lag_seconds{job="copy",instance="us"}', values: "1 1 30 90x5"}
+      - {series: 'up{job="doozer-copy",instance="dead"}', values: "1x2 0x5"}
+      - {series: 'up{job="doozer-copy",instance="restarted"}', values: "1x3 0 1x3"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: DoozerCopyBehind}
+      - eval_time: 5m
         alertname: DoozerCopyBehind
         exp_alerts:
           - exp_labels: {severity: warning, job: copy, instance: us}
             exp_annotations: {summary: "us: the copy of 'doozer load' is 1m 30s behind its source"}
+          - exp_labels: {severity: warning, job: doozer-copy, instance: dead}
+            exp_annotations: {summary: "dead: the copy of 'doozer load' is down"}
 
   - name: archivers that work, fail and are down
     interval: 1m
