@@ -20,8 +20,8 @@
 // A flag is a file, /flag/<name>, that contains its value as text: on, 12, 1.5,
 // 30s. If the file doesn't exist, the flag has the default value that the program
 // defines. If the text is not valid for the flag's type, the flag keeps its
-// previous value. WhenCutOff gives a flag a safe value for the time in which the
-// program is disconnected.
+// previous value, which is the default in a program that starts. WhenCutOff gives a
+// flag a safe value for the time in which the program is disconnected.
 //
 // # Waiting for a change to take effect
 //

@@ -40,6 +40,8 @@ type settingState struct {
 	textRev int64                    // rev of the latest text, even if it is invalid; 0 if there is no file
 	invalid string                   // why the latest text is invalid, or empty
 	uses    map[int64]int            // number of running Do calls, by the rev of their value
+	// accepted is a rev at which the store had the last valid text, or no text. It is 0 if there was none.
+	accepted int64
 }
 
 // Bool returns a flag that is on or off. The store may also contain true or false,
@@ -214,6 +216,9 @@ func (f *Flags) update(c *settingState) {
 			return
 		}
 		c.rev = t.rev
+	}
+	if c.invalid == "" {
+		c.accepted = max(c.textRev, f.rev)
 	}
 }
 

@@ -25,6 +25,9 @@ type Report struct {
 	Old map[string]int64 `json:"old,omitempty"`
 	// Bad contains the flags whose current text is invalid, with the reason.
 	Bad map[string]string `json:"bad,omitempty"`
+	// Accepted has a rev for each flag in Bad, at which the store had the last valid text that the
+	// program has seen, or no text. It lacks the flags whose first text was invalid.
+	Accepted map[string]int64 `json:"accepted,omitempty"`
 }
 
 // Version is the version of the format of Report.
