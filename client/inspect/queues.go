@@ -3,6 +3,7 @@ package inspect
 import (
 	"context"
 	"fmt"
+	"path"
 	"strconv"
 	"time"
 
@@ -91,7 +92,8 @@ func (ps *PinnedStore) queueProblems(ctx context.Context) (found []Problem, err 
 		n := q.Jobs[livestate.Buried]
 		found = append(found, Problem{
 			Name: q.Name, Title: fmt.Sprintf("The queue %s has %s", q.Name, count(n, "buried job")), Quote: q.Reason,
-			Advice: "Workers gave up. Fix the cause, and try again.", Command: []string{"queue", "kick", q.Name, "--count", strconv.Itoa(n)},
+			Advice: "Workers gave up. Fix the cause, make sure that a worker runs, and try again.", Command: []string{"queue", "kick", q.Name, "--count", strconv.Itoa(n)},
+			Alternatives: or("If the queue is retired, delete it with all its jobs", "del", "-r", path.Dir(livestate.JobDir(q.Name, livestate.Buried))),
 		})
 	}
 	return found, err

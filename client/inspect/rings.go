@@ -64,13 +64,23 @@ func (r *Ring) fill(f *ring.File) {
 func (ps *PinnedStore) ringProblems(ctx context.Context) (found []Problem, err error) {
 	rings, err := ps.Rings(ctx)
 	for _, r := range rings {
-		if r.Error != "" {
-			found = append(found, Problem{
-				Name: r.Name, Title: "The ring " + r.Name + " is broken", Quote: r.Error,
-				Advice:  "Programs can't use its file. Find the change that broke it, and undo that.",
-				Command: []string{"log", ring.Dir + "/" + r.Name},
-			})
+		if r.Error == "" {
+			continue
 		}
+		file := ring.Dir + "/" + r.Name
+		p := Problem{
+			Name: r.Name, Title: "The ring " + r.Name + " is broken", Quote: r.Error,
+			Advice: "Programs can't use its file, and no valid version was found. Correct it.", Command: []string{"edit", file},
+			Alternatives: or("If the ring is retired, delete it", "del", file),
+		}
+		for f := range ps.earlierVersions(ctx, file, r.Rev) {
+			if _, err := ring.Decode(f.Value); err == nil {
+				p.Advice = "Programs can't use its file. Return to the last valid version."
+				p.Command = revertCommand(file, f.Rev)
+				break
+			}
+		}
+		found = append(found, p)
 	}
 	return found, err
 }

@@ -29,10 +29,14 @@ func problemsOfRollout(s rollout.Status) (found []Problem) {
 	for _, in := range s.Stops() {
 		dirs := strings.Join(in.Dirs, ", ")
 		p := Problem{
-			Name: in.Dirs[0], Title: fmt.Sprintf("A change of %s has stopped at %s", dirs, cmp.Or(in.Host, "an instance")),
-			Details: []string{fmt.Sprintf("pid %d: %s", in.Pid, in.Reason)}, Undo: in.Undo, Touch: in.Touch,
-			Advice: "Take the change back, or fix the cause and try again.", Command: []string{"undo"},
+			Name: cmp.Or(in.ChangedDir, in.Dirs[0]), Title: fmt.Sprintf("A change of %s has stopped at %s", dirs, cmp.Or(in.Host, "an instance")),
+			Details: []string{fmt.Sprintf("pid %d: %s", in.Pid, in.Reason)}, Undo: in.Undo, Authors: in.Authors, Touch: in.Touch,
+			Advice: "Take the change back.", Command: []string{"undo"},
 		}
+		if in.Touch != "" {
+			p.Alternatives = or("If the change is right, fix the cause, and try it again", "touch", in.Touch)
+		}
+		p.Alternatives = append(p.Alternatives, Alternative{Text: "If the program is retired, stop its instances"})
 		for _, rev := range in.Undo {
 			p.Command = append(p.Command, strconv.FormatInt(rev, 10))
 		}

@@ -5,31 +5,39 @@ import (
 	"path"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/doozer-store/doozer/client"
 )
 
 // Omitted returns one file for each of dirs that has files in a subdirectory, since those are no
 // variables. A subdirectory that is among dirs doesn't count. Omitted finds only what the caller may
 // read.
-func Omitted(ctx context.Context, st Store, dirs []string) (paths []string, err error) {
+func Omitted(ctx context.Context, st Store, dirs []string) ([]string, error) {
+	if len(dirs) == 0 {
+		return nil, nil
+	}
 	r := &reader{st: st}
-	for _, dir := range dirs {
-		ok, err := r.mayRead(ctx, dir)
-		if err != nil {
-			return paths, err
-		}
-		if !ok {
+	if err := r.readRights(ctx); err != nil {
+		return nil, err
+	}
+	paths := make([]string, len(dirs))
+	var g errgroup.Group
+	g.SetLimit(parallelReads)
+	for i, dir := range dirs {
+		if !r.mayReadBelow(dir) {
 			continue
 		}
-		for f, err := range st.Walk(ctx, dir+"/*/**", client.NoValues()) {
-			if err != nil {
-				return paths, err
+		g.Go(func() error {
+			for f, err := range st.Walk(ctx, dir+"/*/**", client.NoValues()) {
+				if err != nil || !slices.Contains(dirs, path.Dir(f.Path)) {
+					paths[i] = f.Path
+					return err
+				}
 			}
-			if !slices.Contains(dirs, path.Dir(f.Path)) {
-				paths = append(paths, f.Path)
-				break
-			}
-		}
+			return nil
+		})
 	}
-	return paths, nil
+	err := g.Wait()
+	return slices.DeleteFunc(paths, func(path string) bool { return path == "" }), err
 }

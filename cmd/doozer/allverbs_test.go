@@ -181,7 +181,7 @@ func TestRealVerbs(t *testing.T) {
 		{Line: "render /none -", Status: 2, Stderr: ".*: - is not a regular file\n"},
 		{Line: "set /e z", Stdout: rev}, {Line: "del /b", Stdout: rev}, {Line: "del /a -o json", Stdout: revJSON}, {Line: "del /none", Status: 3},
 		{Line: "status", Stdout: `cluster [0-9a-f]{32}, epoch 1, 1 of 1 reachable, leader a \(1\)\n.*`}, {Line: "status -o json", Stdout: `\{"ok":true,.*\}\n`},
-		{Line: "problems", Stdout: "all is well\n"}, {Line: "problems -o json", Stdout: `\{"ok":true,.*\}\n`}, // TestProblems has more
+		{Line: "problems", Stdout: `no problems found\nnot checked: .*\n`}, {Line: "problems -o json", Stdout: `\{"ok":true,.*\}\n`}, // TestProblems has more
 		{Line: "version", Stdout: "doozer .*"}, {Line: "version --server -o json", Stdout: `\{.*"nodes":\[\{"id":1,"name":"a",.*"reachable":true,.*\}\]\}\n`},
 		{Line: "lock x -- true", Stdout: ""}, {Line: "lock x -- cat", Stdin: "y", Stdout: "y"}, {Line: "lock --keep k", Stdout: rev},
 		{Line: "lock --keep j -o json", Stdout: `\{"name":"j","token":\d+,"path":"/lock/j/e/.*"\}\n`},

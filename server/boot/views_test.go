@@ -24,8 +24,7 @@ import (
 
 // The tests in this file check /v1/view and doozer_problems in simulated time.
 
-// slowReads returns options with which a node counts its reads of views and problems, and makes each take
-// some time.
+// slowReads counts and delays a node's reads of views and problems.
 func slowReads(o doozertest.Options, delay time.Duration, reads *atomic.Int32) doozertest.Options {
 	return wrapReads(o, func(st inspect.Store) inspect.Store {
 		reads.Add(1)
@@ -91,7 +90,11 @@ func (s site) breakEverything(team string) {
 	for path, value := range map[string]string{
 		"/session/ID":            `{"v":1,"ttl_ms":3600000,"note":` + report + `}`,
 		"/app/TEAM/PORT":         "1",
-		"/lock/TEAM/db/e/GONE-1": `{"v":1,"why":"TEAM"}`,
+		"/session/KEPT":          `{"v":1,"ttl_ms":0}`,
+		"/lock/TEAM/db/e/KEPT-1": `{"v":1,"why":"TEAM"}`,
+		"/lock/TEAM/db/e/KEPT-2": `{"v":1,"why":"TEAM"}`,
+		"/lock/TEAM/web/conf":    `{"v":1,"mode":"run","limit":1}`,
+		"/lock/TEAM/web/val/1":   `{"v":1,"state":"running","entry":"/lock/TEAM/web/e/KEPT-3","host":"TEAM"}`,
 		"/redis/TEAM/conf":       `{"v":1,"nodes":1,"ttl_ms":10000}`,
 		"/service/TEAM/a":        `{"v":1,"addr":"TEAM:1"}`,
 		"/once/TEAM":             `{"v":1,"due":"2000-01-01T00:00:00Z","error":"TEAM"}`,
@@ -100,7 +103,7 @@ func (s site) breakEverything(team string) {
 		"/flag-seen/TEAM/ID-1":   `{"v":1,"rev":9999,"flags":["TEAM"],"bad":{"TEAM":"TEAM"}}`,
 		"/ring/TEAM":             "{",
 	} {
-		r := strings.NewReplacer("TEAM", team, "ID", id, "GONE", strings.Repeat("0", 32))
+		r := strings.NewReplacer("TEAM", team, "ID", id, "KEPT", strings.Repeat("0", 32))
 		s.set(r.Replace(path), r.Replace(value))
 	}
 }
@@ -312,11 +315,11 @@ func TestProblemsMetric(t *testing.T) {
 			}
 			return last
 		}
-		if got, want := scrapeFor(44), "flag=0 job=0 lock=0 queue=0 redis=0 ring=0 rollout=0"; got != want || reads.Load() != 3 {
+		if got, want := scrapeFor(44), "flag=0 job=0 lock=0 queue=0 redis=0 ring=0 rollout=0 run=0"; got != want || reads.Load() != 3 {
 			s.t.Errorf("%q after %d counts, want %q after 3", got, reads.Load(), want)
 		}
 		s.breakEverything("payroll")
-		if got, want := scrapeFor(17), "flag=1 job=1 lock=1 queue=1 redis=1 ring=1 rollout=1"; got != want {
+		if got, want := scrapeFor(17), "flag=1 job=1 lock=1 queue=1 redis=1 ring=1 rollout=1 run=1"; got != want {
 			s.t.Errorf("%q, want %q", got, want)
 		}
 		synctest.Sleep(time.Hour)
@@ -365,7 +368,7 @@ func TestTooManyJobs(t *testing.T) {
 		}
 		s.problemCounts()
 		synctest.Wait()
-		if got, want := s.problemCounts(), "flag=0 job=0 lock=0 queue=1 redis=0 ring=1 rollout=0"; got != want {
+		if got, want := s.problemCounts(), "flag=0 job=0 lock=0 queue=1 redis=0 ring=1 rollout=0 run=0"; got != want {
 			s.t.Errorf("the metric is %s, want %s", got, want)
 		}
 	})

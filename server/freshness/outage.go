@@ -6,12 +6,12 @@ const (
 	// minOutage is the shortest time without a confirmation that counts as an outage. It is well above
 	// idleInterval.
 	minOutage = 2 * time.Second
-	// recoveryTime is what clients get after an outage to connect, and to send a heartbeat. One that was
+	// Clients get recoveryTime after an outage to connect, and to send a heartbeat. One that was
 	// sent during the outage may first have to time out, which takes 7.5 s with the default TTL.
 	recoveryTime = 10 * time.Second
 )
 
-// outage is a time in which a node has got no confirmation, so its cluster may have served nobody.
+// outage is a time in which a node has got no confirmation, so its cluster may have served no client.
 // If clients can't recover between two outages, those count as one, and their lengths add up.
 type outage struct {
 	length time.Duration

@@ -73,7 +73,7 @@ func (w *world) redisVerdicts() {
 		w.shows(".problem", row.want)
 	}
 	w.writeGroup(id, func(*redisGroup) {})
-	w.shows(".verdict", "All is well")
+	w.shows(".verdict", noProblems)
 	w.redis()
 	w.click(".views a", "Overview")
 
@@ -100,7 +100,7 @@ func (w *world) failedChecks() {
 			node.ServeHTTP(rw, r)
 		})
 	}))
-	w.shows(".verdict", "All is well")
+	w.shows(".verdict", noProblems)
 	broken.Store(true)
 	w.set("/redis/cache/conf", string(failover.NewConf(2).Encode()))
 	w.shows(".verdict", "Some checks failed")
@@ -108,10 +108,13 @@ func (w *world) failedChecks() {
 	w.shows(".problem", "cache has no master")
 }
 
-// verdicts checks that the page says "All is well" only if it has checked everything.
+// noProblems is the overview's verdict if no check has found one.
+const noProblems = "No problems found"
+
+// verdicts checks that the verdict is green only if all checks have run.
 func (w *world) verdicts() {
 	for _, row := range []struct{ change, want string }{
-		{"", "All is well"},
+		{"", noProblems + ", good"},
 		{"files.ready = false", "Checking …"},
 		{"feed.state = 'connecting'", "Checking …"},
 		{"feed.state = 'lost'", "Some checks failed"},
@@ -119,17 +122,18 @@ func (w *world) verdicts() {
 		{"files.age = 9000", "Some checks failed"},
 		{"files.error = { message: 'timeout' }", "Some checks failed"},
 		{"members.push({ id: 2, connected: true, match: 0 })", "Some checks failed"},
-		{"members.push({ id: 2, connected: true, match: 9 })", "No problems found"},
-		{"files.error = { code: 'DENIED' }", "No problems found"},
-		{"feed.statusError = { code: 'DENIED' }", "No problems found"},
-		{"files.data.unchecked = [{ kind: 'lock', denied: true }]", "No problems found"},
+		{"members.push({ id: 2, connected: true, match: 9 })", noProblems + ", good"},
+		{"files.error = { code: 'DENIED' }", noProblems},
+		{"feed.statusError = { code: 'DENIED' }", noProblems},
+		{"files.data.unchecked = [{ kind: 'lock', denied: true }]", noProblems},
 	} {
 		var got string
 		w.call("verdict", fmt.Sprintf(`import('/page/feed.js').then(({ feed }) => {
 			const files = { ready: true, data: {} }, members = [{ id: 1, match: 9 }]
 			Object.assign(feed, { state: 'live', statusError: null, status: { id: 1, leader: 1, hash: 'ab', members } })
 			%s
-			return m.verdictOf([], 0, files).title
+			const { title, mood } = m.verdictOf([], 0, files)
+			return mood === 'good' ? title + ', good' : title
 		})`, row.change), &got)
 		if got != row.want {
 			w.t.Errorf("after %q: %q, want %q", row.change, got, row.want)

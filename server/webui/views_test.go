@@ -33,7 +33,7 @@ func (w *world) session(opts ...session.Option) *session.Session {
 
 func (w *world) empty() {
 	w.open(w.url)
-	w.shows(".verdict", "All is well")
+	w.shows(".verdict", noProblems)
 	w.until("document.querySelectorAll('.start .command').length === 3")
 	w.screenshots("empty")
 	w.open(w.url + "#locks")

@@ -29,6 +29,8 @@ export type Lock = {
   waiters: number
   places: Place[]
 }
+/** Run is a command under 'doozer run'. */
+export type Run = { name: string; count: number; working: number; stopped?: boolean; faults?: string[] }
 export type Row = {
   node: string
   addr: string
@@ -93,6 +95,7 @@ export type Ring = {
 }
 /** Runner is an instance of 'doozer exec'. */
 export type Runner = { program: string; host: string; pid?: number; state: string }
+export type Alternative = { text: string; command?: string[] }
 export type Finding = {
   kind: string
   name: string
@@ -102,6 +105,7 @@ export type Finding = {
   quote?: string
   advice: string
   command?: string[]
+  alternatives?: Alternative[]
   holder?: Place
   undo?: number[]
   touch?: string
@@ -111,6 +115,7 @@ export interface Data {
   problems?: Part<Finding>
   unchecked?: { kind: string; reason: string; denied: boolean }[]
   locks?: Part<Lock>
+  runs?: Part<Run>
   groups?: Part<Group>
   jobs?: Part<Job>
   queues?: Part<Queue>

@@ -1,11 +1,13 @@
 package cluster
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/inspect"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
@@ -17,23 +19,29 @@ import (
 	"github.com/doozer-store/doozer/server/boot"
 )
 
-// orphan is the end of the path of an entry whose session does not exist.
-var orphan = "/e/" + strings.Repeat("a", 32) + "-1"
+// blockLock writes a holder that never expires, and a waiter.
+func blockLock(t *testing.T, n *clitest.Node, name string) {
+	id := strings.Repeat("a", 32)
+	n.Write(t, session.PathOf(id), `{"v":1,"ttl_ms":0}`)
+	n.Write(t, "/lock/"+name+"/e/"+id+"-1", `{"v":1}`)
+	n.Write(t, "/lock/"+name+"/e/"+id+"-2", `{"v":1}`)
+}
 
 func TestProblems(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
-		clitest.Step{Line: "problems", Stdout: "all is well\n"}.On(t, n)
+		clitest.Step{Line: "problems", Stdout: `no problems found\nnot checked: backups, [^\n]*\n`}.On(t, n)
 		clitest.Step{Line: "problems -o json", Stdout: `\{"ok":true,"problems":\[\],"unchecked":\[\]\}\n`}.On(t, n)
 
 		n.Write(t, "/ring/a b", "{")
 		n.Write(t, "/once/report", `{"v":1,"due":"2000-01-01T00:00:00Z","error":"disk \u001b[2J full"}`)
 		clitest.Step{Line: "problems", Status: cli.StatusCondition, Stderr: " *", Stdout: `job: The cron job report failed
   disk \\x1b\[2J full
-  Fix the cause, and run it again.
-  \$ doozer [^\n]*once --now report
+  No machine runs it. Fix the cause, and start 'doozer once' again.
+  If the job is retired, [^\n]*: doozer [^\n]*del /once/report
 
 ring: The ring a b is broken
-.*  \$ doozer [^\n]*log '/ring/a b'
+.*  \$ doozer [^\n]*edit '/ring/a b'
+  If the ring is retired, delete it: doozer [^\n]*del '/ring/a b'
 `}.On(t, n)
 		clitest.Step{
 			Line: "problems -o json", Status: cli.StatusCondition, Stderr: " *",
@@ -58,7 +66,7 @@ func TestProblemsOfNodes(t *testing.T) {
 		synctest.Sleep(5 * time.Second)
 		clitest.Step{
 			Line: "problems", Status: cli.StatusCondition, Stdout: `node: The cluster may not serve requests\n  no majority .*`,
-			Stderr: `.*could not check all of rollout, redis, job, flag, ring, lock, queue: no majority.*`,
+			Stderr: `.*could not check all of rollout, redis, job, run, flag, ring, lock, queue: no majority.*`,
 		}.On(t, n)
 	})
 }
@@ -70,18 +78,18 @@ func TestProblemsWithNarrowRights(t *testing.T) {
 		n.Addr = n.Cluster.KeyFile()
 		clitest.Step{Line: "access add team --out team.key --read '/lock/team/**' --read '/session/*'"}.On(t, n)
 		clitest.Step{Line: "access add most --out most.key --read '/**' --except /lock/other"}.On(t, n)
-		n.Write(t, "/lock/other/db"+orphan, `{"v":1}`)
+		blockLock(t, n, "other/db")
 		clitest.Step{
 			Line: "-a team.key problems", Status: cli.StatusError,
-			Stderr: `.*found no problem, but could not check all of redis, job, flag, ring, lock, queue: .*denied.*`,
+			Stderr: `.*found no problem, but could not check all of redis, job, run, flag, ring, lock, queue: .*denied.*`,
 		}.On(t, n)
-		clitest.Step{Line: "-a most.key problems", Status: cli.StatusError, Stderr: `.*could not check all of lock: .*exception /lock/other\n`}.On(t, n)
+		clitest.Step{Line: "-a most.key problems", Status: cli.StatusError, Stderr: `.*could not check all of run, lock: .*exception /lock/other\n`}.On(t, n)
 
-		n.Write(t, "/lock/team/db"+orphan, `{"v":1}`)
+		blockLock(t, n, "team/db")
 		for _, key := range []string{"team.key", "most.key"} {
 			clitest.Step{
 				Line: "-a " + key + " problems", Status: cli.StatusCondition,
-				Stdout: `lock: The holder of the lock team/db is gone\n[^\n]*\n[^\n]*\n`, Stderr: `.*could not check all of .*`,
+				Stdout: `lock: The lock team/db blocks 1 program\n(  [^\n]*\n)*`, Stderr: `.*could not check all of .*`,
 			}.On(t, n)
 		}
 	})
@@ -106,6 +114,51 @@ func TestHeartbeatDuringARead(t *testing.T) {
 		synctest.Sleep(session.DefaultTTL)
 		if locks, err := m.Locks(t.Context(), "db"); err != nil || locks[0].Places[0].State != inspect.StateHeld {
 			t.Errorf("%+v, %v", locks, err)
+		}
+	})
+}
+
+// A node that stalls for some seconds is not called dead, whether or not others respond.
+func TestStalledNode(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		program.OnCluster(t, doozertest.Options{Nodes: nodes}, func(t *testing.T, n *clitest.Node) {
+			n.Addr = n.Cluster.URI()
+			for _, node := range n.Cluster.Nodes() {
+				n.Cluster.CutClients(node)
+				time.AfterFunc(3*time.Second, n.Cluster.Heal)
+				clitest.Step{Line: "problems", Stdout: "no problems found\n.*"}.On(t, n)
+				synctest.Sleep(3 * time.Second)
+			}
+
+			n.Cluster.CutClients()
+			defer n.Cluster.Heal()
+			began := time.Now()
+			clitest.Step{Line: "problems --timeout 20s", Status: cli.StatusError, Stderr: ".*check that doozerd runs.*"}.On(t, n)
+			if took := time.Since(began); took != 20*time.Second {
+				t.Errorf("%d nodes were called dead after %v", nodes, took)
+			}
+		})
+	}
+}
+
+// With a directory for each host, a distant caller checks them all. If it is too distant for that, it
+// still checks the other kinds.
+func TestProblemsWithManyDirectories(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		var reports client.Txn
+		for i := range 300 {
+			note := fmt.Sprintf(`{"exec":{"dirs":[{"path":"/hosts/%d","files":1}],"seen":99,"state":"current"}}`, i)
+			reports.Do = append(reports.Do, client.SetOp(fmt.Sprintf("/session/%032x", i), []byte(`{"v":1,"ttl_ms":120000,"note":`+note+`}`)))
+		}
+		for range 2 { // an instance reports at its first heartbeat
+			if _, err := n.DB.Txn(t.Context(), reports); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n.Write(t, "/queue/mail/buried/1", "")
+		for delay, stderr := range map[time.Duration]string{20 * time.Millisecond: " *", 100 * time.Millisecond: ".*could not check all of rollout: .*"} {
+			n.Cluster.SlowClients(doozertest.Link{Delay: delay})
+			clitest.Step{Line: "problems", Status: cli.StatusCondition, Stdout: "queue: .*", Stderr: stderr}.On(t, n)
 		}
 	})
 }

@@ -115,6 +115,14 @@ func (c *command) askNodes(ctx context.Context, db *client.Client) (clusters, er
 	if late && newClusters(nodes).err() != nil {
 		nodes = c.askPatiently(ctx, nodes)
 	}
+	// Without any answer, a stall looks like an outage. So wait for --timeout, as other commands do.
+	isReachable := func(n client.NodeStatus) bool { return n.Reachable }
+	for ctx.Err() == nil && slices.ContainsFunc(nodes, hasTimedOut) && !slices.ContainsFunc(nodes, isReachable) {
+		nodes = c.askPatiently(ctx, nodes)
+		if !slices.ContainsFunc(nodes, isReachable) {
+			_ = sleep.For(ctx, cli.RetryPause) // the loop checks ctx
+		}
+	}
 	return newClusters(nodes), nil
 }
 
@@ -143,8 +151,10 @@ const patientTimeout = 3 * time.Second
 func mayBeLate(n client.NodeStatus, all []client.NodeStatus) bool {
 	connected := func(m client.Member) bool { return m.Connected && m.Addr == n.Addr }
 	reaches := func(by client.NodeStatus) bool { return slices.ContainsFunc(by.Members, connected) }
-	return errors.Is(n.Err, context.DeadlineExceeded) && slices.ContainsFunc(all, reaches)
+	return hasTimedOut(n) && slices.ContainsFunc(all, reaches)
 }
+
+func hasTimedOut(n client.NodeStatus) bool { return errors.Is(n.Err, context.DeadlineExceeded) }
 
 // askPatiently asks all nodes again. If that fails, it returns the first result.
 func (c *command) askPatiently(ctx context.Context, first []client.NodeStatus) []client.NodeStatus {

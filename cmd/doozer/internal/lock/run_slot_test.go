@@ -12,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/inspect"
+	"github.com/doozer-store/doozer/client/runslot"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
@@ -36,9 +37,9 @@ func TestRunBackoff(t *testing.T) {
 }
 
 func TestRunPickSlot(t *testing.T) {
-	slots := func(entries string) (list []storedSlot) { // for example "1a 3b"
+	slots := func(entries string) (list []runslot.Slot) { // for example "1a 3b"
 		for s := range strings.FieldsSeq(entries) {
-			list = append(list, storedSlot{number: int(s[0] - '0'), rev: 1, Entry: strings.Trim(s[1:], "-")})
+			list = append(list, runslot.Slot{Number: int(s[0] - '0'), Rev: 1, Entry: strings.Trim(s[1:], "-")})
 		}
 		return list
 	}
@@ -65,8 +66,8 @@ func TestRunPickSlot(t *testing.T) {
 			present[e] = true
 		}
 		got := pickSlot(slots(tt.slots), present, tt.last)
-		if got.number != tt.want || got.rev != tt.rev {
-			t.Errorf("%+v: slot %d, rev %d", tt, got.number, got.rev)
+		if got.Number != tt.want || got.Rev != tt.rev {
+			t.Errorf("%+v: slot %d, rev %d", tt, got.Number, got.Rev)
 		}
 	}
 }
@@ -86,7 +87,7 @@ func (b *runBubble) join() (*session.Session, *fakestore.Client) {
 
 func (b *runBubble) enter(s *session.Session, count int) *lockqueue.Grant {
 	b.t.Helper()
-	p, err := lockqueue.Enter(b.t.Context(), s, lockqueue.Spec{Name: "web", Mode: runMode, Limit: count})
+	p, err := lockqueue.Enter(b.t.Context(), s, lockqueue.Spec{Name: "web", Mode: runslot.Mode, Limit: count})
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -103,7 +104,7 @@ func TestRunClaim(t *testing.T) {
 		type taken struct {
 			s *session.Session
 			p *lockqueue.Grant
-			storedSlot
+			runslot.Slot
 		}
 		got := make(chan taken, n)
 		for i := range n {
@@ -135,13 +136,13 @@ func TestRunClaim(t *testing.T) {
 		have := map[int]taken{}
 		for range n {
 			h := <-got
-			if _, twice := have[h.number]; twice || h.number > n {
-				t.Errorf("slot %d has two holders or is out of range", h.number)
+			if _, twice := have[h.Number]; twice || h.Number > n {
+				t.Errorf("slot %d has two holders or is out of range", h.Number)
 			}
-			have[h.number] = h
+			have[h.Number] = h
 		}
 		for number, h := range have {
-			slots, err := readSlots(t.Context(), b.st.Client(), "web")
+			slots, err := runslot.Read(t.Context(), b.st.Client(), "web")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -154,8 +155,8 @@ func TestRunClaim(t *testing.T) {
 				t.Fatal(err)
 			}
 			p := b.enter(h.s, n)
-			if slot, err := claim(t.Context(), h.s.Store(), "web", p, number); err != nil || slot.number != number {
-				t.Errorf("returned to slot %d, want %d: %v", slot.number, number, err)
+			if slot, err := claim(t.Context(), h.s.Store(), "web", p, number); err != nil || slot.Number != number {
+				t.Errorf("returned to slot %d, want %d: %v", slot.Number, number, err)
 			}
 			if _, err := claim(t.Context(), h.s.Store(), "web", h.p, 0); !errors.Is(err, lockqueue.ErrReleased) {
 				t.Errorf("after the release: %v", err)
@@ -175,12 +176,12 @@ func TestRunRows(t *testing.T) {
 			t.Fatal(err)
 		}
 		status := 3
-		slot.State = slotRunning
+		slot.State = runslot.Running
 		slot.Pid = 77
 		slot.Host = "alpha"
 		slot.Restarts = 5
 		slot.Exit = &status
-		b.st.Set(slotPath("web", 2), string(slot.encode()))
+		b.st.Set(runslot.Path("web", 2), string(slot.Encode()))
 		second, _ := b.join()
 		b.enter(second, 2)
 		b.st.Set("/lock/web/e/0123456789abcdef0123456789abcdef-1", `{"v":1}`)
@@ -194,17 +195,13 @@ func TestRunRows(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		locks, err := m.Locks(t.Context(), "web")
-		if err != nil || len(locks) != 1 {
-			t.Fatal(locks, err)
-		}
-		rows, err := runRows(t.Context(), c, locks[0])
-		if err != nil {
-			t.Fatal(err)
+		runs, err := m.Runs(t.Context(), "web")
+		if err != nil || len(runs) != 1 {
+			t.Fatal(runs, err)
 		}
 		var text strings.Builder
-		for _, r := range rows {
-			cells := r.cells(&cli.Env{})
+		for _, r := range runs[0].Rows {
+			cells := runCells(&cli.Env{}, &r)
 			fmt.Fprintln(&text, append(cells[:5:5], cells[6], cells[7], cells[9]))
 		}
 		want := "[web 1 free - - 0 - -]\n[web 2 running alpha 77 5 3 me]\n[web - standby - - 0 - me]\n[web - dead - - 0 - -]\n[web - standby - - 0 - me]\n"
@@ -218,7 +215,7 @@ func TestRunRows(t *testing.T) {
 func TestRunRecount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &runBubble{t, fakestore.New()}
-		if err := lockqueue.SetLimit(t.Context(), b.st.Client(), "web", runMode, 3); !errors.Is(err, client.ErrNotExist) {
+		if err := lockqueue.SetLimit(t.Context(), b.st.Client(), "web", runslot.Mode, 3); !errors.Is(err, client.ErrNotExist) {
 			t.Error(err)
 		}
 		s, c := b.join()
@@ -226,19 +223,19 @@ func TestRunRecount(t *testing.T) {
 		if err := lockqueue.SetLimit(t.Context(), c, "web", "mutex", 3); !errors.Is(err, lockqueue.ErrConf) {
 			t.Error(err)
 		}
-		if err := lockqueue.SetLimit(t.Context(), c, "web", runMode, 3); err != nil {
+		if err := lockqueue.SetLimit(t.Context(), c, "web", runslot.Mode, 3); err != nil {
 			t.Fatal(err)
 		}
-		if conf, err := lockqueue.ReadConf(t.Context(), c, "web"); err != nil || conf.Limit != 3 || conf.Mode != runMode {
+		if conf, err := lockqueue.ReadConf(t.Context(), c, "web"); err != nil || conf.Limit != 3 || conf.Mode != runslot.Mode {
 			t.Error(conf, err)
 		}
-		if _, err := lockqueue.Enter(t.Context(), s, lockqueue.Spec{Name: "web", Mode: runMode, Limit: 1}); !errors.Is(err, lockqueue.ErrConf) {
+		if _, err := lockqueue.Enter(t.Context(), s, lockqueue.Spec{Name: "web", Mode: runslot.Mode, Limit: 1}); !errors.Is(err, lockqueue.ErrConf) {
 			t.Error(err)
 		}
 		b.enter(s, 3)
 		b.enter(s, 3)
 		for _, limit := range []int{0, lockqueue.MaxLimit + 1} {
-			if err := lockqueue.SetLimit(t.Context(), c, "web", runMode, limit); !errors.Is(err, lockqueue.ErrBadLimit) {
+			if err := lockqueue.SetLimit(t.Context(), c, "web", runslot.Mode, limit); !errors.Is(err, lockqueue.ErrBadLimit) {
 				t.Error(limit, err)
 			}
 		}

@@ -9,17 +9,19 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/doozer-store/doozer/client/inspect"
+	"github.com/doozer-store/doozer/client/runslot"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/drill/testbed"
 )
 
 // runs returns the output of 'run --list' for a name.
-func runs(t *testing.T, c *testbed.Cluster, name string) (rows []runJSON) {
+func runs(t *testing.T, c *testbed.Cluster, name string) (rows []inspect.RunRow) {
 	t.Helper()
 	inv := program.Do(c.URI(), "", "run", "--list", name, "-o", "json")
 	for l := range strings.Lines(inv.Stdout.String()) {
-		var r runJSON
+		var r inspect.RunRow
 		if err := json.Unmarshal([]byte(l), &r); err != nil {
 			t.Fatalf("%s: %v", l, err)
 		}
@@ -30,7 +32,7 @@ func runs(t *testing.T, c *testbed.Cluster, name string) (rows []runJSON) {
 
 // untilRuns waits until --list shows slots 1 and up in these states, and the given
 // number of standby machines.
-func untilRuns(t *testing.T, c *testbed.Cluster, name string, standby int, states ...string) (slots []runJSON) {
+func untilRuns(t *testing.T, c *testbed.Cluster, name string, standby int, states ...string) (slots []inspect.RunRow) {
 	t.Helper()
 	clitest.Until(c, fmt.Sprintf("%s: %v and %d stand by", name, states, standby), func() (bool, string) {
 		rows := runs(t, c, name)
@@ -81,7 +83,7 @@ func TestRealRun(t *testing.T) {
 	one, two := file+"-1", file+"-2"
 	clitest.AwaitLog(t, one, "begin", 1)
 	clitest.AwaitLog(t, two, "begin", 1)
-	slots := untilRuns(t, c, "x", 1, slotRunning, slotRunning)
+	slots := untilRuns(t, c, "x", 1, runslot.Running, runslot.Running)
 
 	// A machine dies. The standby takes over its slot, with a larger token.
 	before := lastToken(t, one, 1)
@@ -91,7 +93,7 @@ func TestRealRun(t *testing.T) {
 	if len(before) > len(after) || len(before) == len(after) && before >= after {
 		t.Errorf("token %s after %s", after, before)
 	}
-	slots = untilRuns(t, c, "x", 0, slotRunning, slotRunning)
+	slots = untilRuns(t, c, "x", 0, runslot.Running, runslot.Running)
 
 	// A command exits. It is restarted in the same slot, with the same token.
 	before = lastToken(t, two, 1)
@@ -102,7 +104,7 @@ func TestRealRun(t *testing.T) {
 		t.Errorf("restarted: token %s, before %s", after, before)
 	}
 	clitest.Until(c, "slot 2 was started again", func() (bool, string) {
-		slots = untilRuns(t, c, "x", 0, slotRunning, slotRunning)
+		slots = untilRuns(t, c, "x", 0, runslot.Running, runslot.Running)
 		r := slots[1]
 		return r.Restarts == 1 && r.LastExit != nil && *r.LastExit == 137, fmt.Sprintf("%+v", r)
 	})
@@ -111,7 +113,7 @@ func TestRealRun(t *testing.T) {
 	guard := childOf(t, slots[1].Supervisor)
 	syscall.Kill(guard, syscall.SIGKILL)
 	clitest.AwaitLog(t, two, "begin", 3)
-	slots = untilRuns(t, c, "x", 0, slotRunning, slotRunning)
+	slots = untilRuns(t, c, "x", 0, runslot.Running, runslot.Running)
 
 	// A supervisor is stopped. Its command exits on SIGTERM, and the slot is free
 	// immediately.
@@ -121,13 +123,13 @@ func TestRealRun(t *testing.T) {
 		t.Errorf("stopped: status %d, stderr %s", status, &leaver.Stderr)
 	}
 	clitest.AwaitLog(t, one, "term", 1)
-	slots = untilRuns(t, c, "x", 0, slotFree, slotRunning)
+	slots = untilRuns(t, c, "x", 0, runslot.Free, runslot.Running)
 	if r := slots[0]; r.LastExit == nil || *r.LastExit != 7 {
 		t.Errorf("stopped: last exit %v", r.LastExit)
 	}
 	join()
 	clitest.AwaitLog(t, one, "begin", 3)
-	untilRuns(t, c, "x", 0, slotRunning, slotRunning)
+	untilRuns(t, c, "x", 0, runslot.Running, runslot.Running)
 	recounted(t, c, file, byPid)
 }
 
@@ -147,14 +149,14 @@ func recounted(t *testing.T, c *testbed.Cluster, file string, byPid map[int]*cli
 	}
 	all := []*clitest.Holder{other("x")}
 	clitest.AwaitLog(t, file+"-3", "begin", 1)
-	for _, r := range untilRuns(t, c, "x", 0, slotRunning, slotRunning, slotRunning)[:2] {
+	for _, r := range untilRuns(t, c, "x", 0, runslot.Running, runslot.Running, runslot.Running)[:2] {
 		h := byPid[r.Supervisor]
 		h.Signal(syscall.SIGINT)
 		if status := h.Status(t); status != 0 {
 			t.Errorf("interrupted: status %d, stderr %s", status, &h.Stderr)
 		}
 		all = append(all, other("x"))
-		untilRuns(t, c, "x", 0, slotRunning, slotRunning, slotRunning)
+		untilRuns(t, c, "x", 0, runslot.Running, runslot.Running, runslot.Running)
 	}
 	for _, h := range all {
 		h.Signal(syscall.SIGTERM)
@@ -164,7 +166,7 @@ func recounted(t *testing.T, c *testbed.Cluster, file string, byPid map[int]*cli
 			t.Errorf("stopped: status %d, stderr %s", status, &h.Stderr)
 		}
 	}
-	untilRuns(t, c, "x", 0, slotFree, slotFree, slotFree)
+	untilRuns(t, c, "x", 0, runslot.Free, runslot.Free, runslot.Free)
 }
 
 // TestRealRunCut partitions a supervisor. It must stop its command before another
@@ -182,11 +184,11 @@ func TestRealRunCut(t *testing.T) {
 	first := clitest.StartHolder(t, r.lis.Addr().String(), file, "deaf", args...)
 	clitest.AwaitLog(t, file+"-1", "begin", 1, first)
 	second := clitest.StartHolder(t, c.URI(), file, "deaf", args...)
-	untilRuns(t, c, "x", 1, slotRunning)
+	untilRuns(t, c, "x", 1, runslot.Running)
 	r.set(false)
 	clitest.AwaitLog(t, file+"-1", "begin", 2, first, second)
 	r.set(true)
-	untilRuns(t, c, "x", 1, slotRunning)
+	untilRuns(t, c, "x", 1, runslot.Running)
 	second.Signal(syscall.SIGTERM)
 	if status := second.Status(t); status != 0 {
 		t.Errorf("status %d, stderr %s", status, &second.Stderr)
@@ -255,7 +257,7 @@ func TestRealRunLeftBehind(t *testing.T) {
 	for i := range 3 {
 		clitest.AwaitLog(t, file+"-1", "begin", i+1)
 		clitest.Until(c, "it runs again", func() (bool, string) {
-			r := untilRuns(t, c, "x", 0, slotRunning)[0]
+			r := untilRuns(t, c, "x", 0, runslot.Running)[0]
 			if r.Restarts != i {
 				return false, fmt.Sprintf("%+v", r)
 			}
