@@ -397,7 +397,7 @@ func TestCrashAtEveryOperation(t *testing.T) {
 	}
 	cuts := 0
 	kinds := map[string]int{}
-	for _, nodes := range []int{1, 3} {
+	for _, nodes := range need.Size([]int{1}, []int{1, 3}) {
 		for seed := range seeds {
 			for cut, ended := 0, false; !ended && !t.Failed(); cut++ {
 				for crash := range crashes {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // accepts passes a forwarded group to a leader, and returns the ids that the leader
@@ -90,6 +92,7 @@ func TestLeaderTakes(t *testing.T) {
 // processes in a term with bounded memory. It must still accept each command of an
 // active process only once.
 func TestManySenders(t *testing.T) {
+	need.Slow(t)
 	h := newHandCore(t).become("leader")
 	term := h.c.term
 	if got := h.accepts(3, term, 1, 0, 1, 2); len(got) != 2 {

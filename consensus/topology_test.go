@@ -143,6 +143,7 @@ func chosenCut(pairs [][2]uint64, bits uint64) map[[2]uint64]bool {
 // TestEveryPartitionOfThree cuts every possible set of one-way links between three
 // nodes.
 func TestEveryPartitionOfThree(t *testing.T) {
+	need.Slow(t)
 	need.NoRace(t, "it has one goroutine")
 	cryptotest.SetGlobalRandom(t, 1)
 	pairs := directed(3)

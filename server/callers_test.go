@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/quota"
@@ -119,6 +120,9 @@ func (c caller) expects(asked map[string]bool) (may, undecided bool) {
 func TestEveryMethodChecks(t *testing.T) {
 	for name, c := range callers() {
 		t.Run(name, func(t *testing.T) {
+			if name != "lines" && name != "no token" {
+				need.Slow(t)
+			}
 			t.Parallel()
 			rounds := 150
 			if c.may == nil || c.may("write", store.LimitsFile) {

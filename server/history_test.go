@@ -47,7 +47,7 @@ func TestExactPast(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 48))
 			p := newPast(t)
-			for range 4 {
+			for range need.Size(2, 4) {
 				for range 45 {
 					p.write(r)
 				}

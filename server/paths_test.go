@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
@@ -162,7 +163,7 @@ func TestDoAndUnaryAgree(t *testing.T) {
 		n.configure(t, store.Config{History: 20})
 		n.apply(t, store.Command{Kind: store.Register})
 	}
-	for i := range 3000 {
+	for i := range need.Size(1000, 3000) {
 		r := randomRequest(rng, uint64(i), a.machine.Rev())
 		got, want := withoutHeaders(d.do(r)[0]), withoutHeaders(unaryDo(ctx, b.client, r))
 		if !proto.Equal(got, want) {

@@ -167,7 +167,7 @@ func TestHeapStaysWithinLimits(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 7))
 		empty := liveHeap()
 		r := newLevel4Rig(t, Config{Size: size, HistoryBytes: historyBytes, History: 1 << 20})
-		for round := range 16 {
+		for round := range need.Size(4, 16) {
 			what := writeShape(r, rnd, fmt.Sprint("/round", round))
 			r.s.Capture()
 			held := liveHeap() - empty

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"reflect"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -128,7 +129,7 @@ func TestValidate(t *testing.T) {
 	op := func(path string) []Op { return []Op{{Path: path}} }
 	many := func(n int) (ops []Op) {
 		for i := range n {
-			ops = append(ops, Op{Path: "/" + strings.Repeat("x", i+1)})
+			ops = append(ops, Op{Path: "/" + strconv.Itoa(i)})
 		}
 		return ops
 	}
@@ -152,7 +153,7 @@ func TestValidate(t *testing.T) {
 		"a rev without a kind":      {Command{Kind: Write, Conds: []Condition{{Path: "/a", Rev: 1}}, Ops: op("/a")}, ErrBadRequest},
 		"a negative rev":            {Command{Kind: Write, Conds: []Condition{{Path: "/a", Kind: Unchanged, Rev: -1}}}, ErrBadRequest},
 		"two operations on a path":  {Command{Kind: Write, Ops: append(op("/a"), op("/a")...)}, ErrBadRequest},
-		"two of many on a path":     {Command{Kind: Write, Ops: append(many(20), op("/xxx")...)}, ErrBadRequest},
+		"two of many on a path":     {Command{Kind: Write, Ops: append(many(20), op("/2")...)}, ErrBadRequest},
 		"a write to /ctl":           {Command{Kind: Write, Ops: op("/ctl/a")}, ErrReadOnly},
 		"a write of /ctl":           {Command{Kind: Write, Ops: op("/ctl")}, ErrReadOnly},
 		"a system write elsewhere":  {Command{Kind: System, Ops: op("/ctla")}, ErrBadRequest},

@@ -7,13 +7,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestImageOfChangingStore writes, deletes, forgets, captures and raises the level between the
 // steps of a listing. The image must have the records from its start.
 func TestImageOfChangingStore(t *testing.T) {
 	dropped, late := 0, 0
-	for seed := range uint64(8) {
+	for seed := range need.Size[uint64](2, 8) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		r := &rig{t: t, s: NewAt(2 + rnd.IntN(3))}
 		r.configure(Config{History: 50 << rnd.IntN(7), Volatile: "/v/**"})
@@ -28,7 +30,7 @@ func TestImageOfChangingStore(t *testing.T) {
 			}
 			r.write(ops...)
 		}
-		for range 20_000 {
+		for range need.Size(8_000, 20_000) {
 			change()
 		}
 		want := snapshot(t, r.s)

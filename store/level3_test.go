@@ -14,7 +14,7 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-var level3Seeds = flag.Uint64("seeds", 200, "number of seeds for TestLevel3")
+var level3Seeds = flag.Uint64("seeds", 0, "number of seeds for TestLevel3; 0 depends on the tier")
 
 func raiseCommand() Command {
 	return Command{Kind: System, Ops: []Op{{Path: LevelFile, Value: []byte("3")}}}
@@ -32,7 +32,7 @@ func newLevel3Rig(t testing.TB, c Config) *rig {
 // and reloading must not change the records of a store.
 func TestLevel3(t *testing.T) {
 	need.NoRace(t, "the store has no goroutines")
-	for seed := range *level3Seeds {
+	for seed := range cmp.Or(*level3Seeds, need.Size[uint64](50, 200)) {
 		runLevel3(t, seed)
 	}
 }
@@ -231,6 +231,7 @@ func TestQuietDirectory(t *testing.T) {
 // TestLargestTransaction checks that a transaction of the maximum size needs level 3, and
 // that it and the result of a failed one survive a checkpoint.
 func TestLargestTransaction(t *testing.T) {
+	need.Slow(t)
 	need.NoRace(t, "the store has no goroutines")
 	r := newRig(t)
 	c := Command{Kind: Write, Client: r.register(), Seq: 1}

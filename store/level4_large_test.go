@@ -74,6 +74,7 @@ func (r *rig) deleteMany(l layout, n int) {
 // TestLargeDeletionIsFrozen is like TestLevel4IsFrozen, for writes that drop thousands of changes.
 // The hashes are those of version 0.1.0.
 func TestLargeDeletionIsFrozen(t *testing.T) {
+	need.Slow(t)
 	need.NoRace(t, "the store has no goroutines")
 	want := map[string]uint64{
 		"flat":        0xb684b24abfcff70b,

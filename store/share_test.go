@@ -139,7 +139,7 @@ func TestQuietSettingKeepsItsUndo(t *testing.T) {
 	if need.AtLeast(need.Long) {
 		scale, levels = 1, []int{3, 4}
 	}
-	for _, load := range loads {
+	for _, load := range need.Size(loads[:3], loads) {
 		for _, level := range levels {
 			t.Run(fmt.Sprint(load.name, " at level ", level), func(t *testing.T) {
 				w := &workload{&rig{t: t, s: NewAt(level)}, scale, rand.New(rand.NewPCG(1, 1))}

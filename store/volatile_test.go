@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // volatileRig returns a rig with a history of ten revs, in which the files in /s
@@ -180,7 +182,7 @@ func TestVolatileConfig(t *testing.T) {
 // TestVolatileTwin is like TestTwin, but with few files, most of them volatile, so
 // that they are often rewritten.
 func TestVolatileTwin(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range need.Size[uint64](1, 4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			runTwin(t, rand.New(rand.NewPCG(seed, 2)), 400, []string{"/a", "/a-b/a", "/a-b/b", "/b", "/x0/a", "/x0"},
 				Command{Kind: Configure, Config: &Config{Volatile: "/a**\n/b"}})

@@ -43,6 +43,7 @@ var (
 
 // TestLinks checks that every relative link leads to a file, and to a heading in it.
 func TestLinks(t *testing.T) {
+	anchorsOf := map[string][]string{}
 	for _, page := range markdownFiles(t) {
 		prose := codeSpan.ReplaceAllString(codeBlock.ReplaceAllString(readPage(t, page), ""), "")
 		for _, m := range link.FindAllStringSubmatch(prose, -1) {
@@ -53,7 +54,15 @@ func TestLinks(t *testing.T) {
 			}
 			if _, err := os.Stat("../" + target); err != nil {
 				t.Errorf("%s links to %s, which does not exist", page, m[1])
-			} else if anchor != "" && path.Ext(target) == ".md" && !slices.Contains(anchors(t, target), anchor) {
+				continue
+			}
+			if anchor == "" || path.Ext(target) != ".md" {
+				continue
+			}
+			if anchorsOf[target] == nil {
+				anchorsOf[target] = anchors(t, target)
+			}
+			if !slices.Contains(anchorsOf[target], anchor) {
 				t.Errorf("%s links to %s, but there is no such heading", page, m[1])
 			}
 		}

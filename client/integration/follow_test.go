@@ -16,6 +16,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 func check(t *testing.T, err error) {
@@ -156,6 +157,9 @@ func TestAgeAndOutage(t *testing.T) {
 		}, client.ErrNoQuorum},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "no majority" {
+				need.Slow(t)
+			}
 			withApp(t, 3, func(t *testing.T, a *app) {
 				db := a.open(a.key)
 				f, err := client.Follow(t.Context(), db, "/app/*")
@@ -238,6 +242,7 @@ func TestCacheFileServesNothingElse(t *testing.T) {
 
 // A denied key doesn't get the files from the cache, not even during a later outage.
 func TestDenialDeletesCacheFile(t *testing.T) {
+	need.Slow(t)
 	withApp(t, 1, func(t *testing.T, a *app) {
 		exists := func(when string, want bool) {
 			t.Helper()
@@ -262,6 +267,7 @@ func TestDenialDeletesCacheFile(t *testing.T) {
 
 // The node loses its data, and founds another cluster. Later its data returns.
 func TestReplacedStore(t *testing.T) {
+	need.Slow(t)
 	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
 		a := &app{t: t, c: c, admin: c.Client()}
 		db, node := a.admin, c.Nodes()[0]

@@ -13,6 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/timing"
 )
 
@@ -81,6 +82,7 @@ func openLossy(t *testing.T, c *doozertest.Cluster, n *doozertest.Node) (*client
 }
 
 func TestTransferOutlastsRetransmission(t *testing.T) {
+	need.Slow(t)
 	value := make([]byte, mebibyte)
 	calls := map[string]func(context.Context, *client.Client) error{
 		"upload": func(ctx context.Context, db *client.Client) error {
@@ -118,6 +120,7 @@ func TestTransferOutlastsRetransmission(t *testing.T) {
 
 // The patience with a transfer must not cost a lock if the leader does hang.
 func TestLeaderHangsDuringUpload(t *testing.T) {
+	need.Slow(t)
 	doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
 		for i := range 5 { // the leader hangs at different moments between two heartbeats
 			leader := c.Leader()

@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
@@ -87,6 +88,7 @@ func followerOf(c *doozertest.Cluster) *doozertest.Node {
 }
 
 func TestQuietProgramsSpread(t *testing.T) {
+	need.Slow(t)
 	doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
 		programs := make([]*program, 50) // chance leaves a node empty in one of 10^8 runs
 		for i := range programs {
@@ -164,6 +166,9 @@ func TestQuietProgramSurvivesItsNode(t *testing.T) {
 	}
 	for name, inject := range faults {
 		t.Run(name, func(t *testing.T) {
+			if name != "killed" {
+				need.Slow(t)
+			}
 			doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
 				const ttl = 9 * time.Second // the shortest with one connection
 				follower := followerOf(c)

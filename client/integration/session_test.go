@@ -18,6 +18,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/restore"
 )
 
@@ -33,6 +34,9 @@ func TestRevsGoBack(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "restore" {
+				need.Slow(t)
+			}
 			doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
 				node := c.Nodes()[0]
 				db := c.Client()

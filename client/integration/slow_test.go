@@ -17,6 +17,7 @@ import (
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 const (
@@ -58,6 +59,7 @@ func openAt(t *testing.T, c *doozertest.Cluster, n *doozertest.Node) *client.Cli
 // Each call begins on a new client, as in the command line. At a follower, the client
 // moves to the leader during the transfer.
 func TestLargeValueOnThinLink(t *testing.T) {
+	need.Slow(t)
 	value := bytes.Repeat([]byte("x"), mebibyte)
 	check := func(f client.File, err error) error {
 		if err == nil && !bytes.Equal(f.Value, value) {
@@ -136,6 +138,7 @@ func holdLock(t *testing.T, db *client.Client, ttl time.Duration) (release func(
 }
 
 func TestHeartbeatsOvertakeLargeValues(t *testing.T) {
+	need.Slow(t)
 	doozertest.Run(t, doozertest.Options{Nodes: 3, Keys: true}, func(t *testing.T, c *doozertest.Cluster) {
 		const calls = 3
 		db := c.Client(client.WithTimeout(2 * calls * perMebibyte))
@@ -160,6 +163,7 @@ func TestHeartbeatsOvertakeLargeValues(t *testing.T) {
 // The size of a value earns a silent node no time. Only a transfer that has been slow may
 // pause for a retransmission.
 func TestNodeHangsDuringTransfer(t *testing.T) {
+	need.Slow(t)
 	const ms = time.Millisecond
 	for _, tt := range []struct {
 		verb               string

@@ -10,9 +10,11 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 func TestMoreSnapshotsThanStreams(t *testing.T) {
+	need.Slow(t)
 	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
 		db := c.Client()
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

@@ -256,6 +256,7 @@ func TestClockSteps(t *testing.T) {
 // The canary: the same test without tokens. If no seed shows a write by a former
 // holder, the model can't detect such writes.
 func TestModelCanary(t *testing.T) {
+	need.Slow(t)
 	caught := false
 	for seed := uint64(0); seed < 30 && !caught; seed++ {
 		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
@@ -276,6 +277,7 @@ func TestModelCanary(t *testing.T) {
 
 // Comparing tokens also protects a resource outside the store.
 func TestForeignResource(t *testing.T) {
+	need.Slow(t)
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		var resource struct {
 			sync.Mutex

@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 const ttl = sessiontest.TTL
@@ -213,6 +214,7 @@ func TestNowAtStart(t *testing.T) {
 // recorded in the future delays the next one by at most a period, even if the
 // programs restart more often.
 func TestOldFile(t *testing.T) {
+	need.Slow(t)
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		r := &runLog{began: time.Now()}
 		hourly, err := Period(time.Hour)

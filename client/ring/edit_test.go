@@ -223,7 +223,7 @@ func TestEditErrors(t *testing.T) {
 // possible. In a stored ring, a slot gets an owner that did not serve it only by Take.
 func TestEditProperties(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
-	for seed := range uint64(40) {
+	for seed := range need.Size[uint64](8, 40) {
 		rnd := rand.New(rand.NewPCG(3, seed))
 		f := &File{Algo: Slots, Parts: 1 + rnd.IntN(200)}
 		if err := f.Add("n0", Spec{}); err != nil {

@@ -113,7 +113,7 @@ func namesOf(nodes []*Node) (names []string) {
 func TestTwinOfTables(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
 	rnd := rand.New(rand.NewPCG(2, 1))
-	for round := range 150 {
+	for round := range need.Size(40, 150) {
 		f := randomFile(rnd, []Algo{HRW, Slots}[round%2])
 		r := mustNew(t, f)
 		for range 100 {
@@ -228,7 +228,7 @@ func TestTwinOfClassic(t *testing.T) {
 func TestTwinOfUpdates(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
 	rnd := rand.New(rand.NewPCG(2, 3))
-	for round := range 60 {
+	for round := range need.Size(15, 60) {
 		f := randomFile(rnd, HRW)
 		if round%3 > 0 {
 			f.Spread = ""

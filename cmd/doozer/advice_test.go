@@ -12,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/internal/testutil/advice"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestAdviceParses checks every command of doozer that an error, a hint or the web UI prints.
@@ -33,6 +34,7 @@ var advised = regexp.MustCompile(`run(?: at once)?: doozer (.*)|'doozer ((?:-a '
 
 // TestAdviceWorks provokes messages, runs the command that each advises, and checks the result.
 func TestAdviceWorks(t *testing.T) {
+	need.Slow(t)
 	const expired = "access add old --read /x --for 1m --out old.key; sleep"
 	for _, tt := range []struct {
 		before string // lines, separated by "; "

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // beforeCommand has the arguments of each verb that runs a command.
@@ -69,6 +70,7 @@ func TestCommandIsNeverSkipped(t *testing.T) {
 
 // A line that asks for work never succeeds by printing the help or the version.
 func TestHelpIsNoSuccess(t *testing.T) {
+	need.Slow(t)
 	eachCommand(func(cmd *cobra.Command) {
 		verb := strings.TrimPrefix(cmd.CommandPath(), "doozer")
 		for _, line := range []string{verb + " -h node1", "-h node1" + verb} {

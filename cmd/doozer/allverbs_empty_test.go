@@ -17,6 +17,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // fullArgs has arguments for each verb that takes some. REV is the first write of the tenants.
@@ -62,6 +63,7 @@ func linesOf(verb string) []string {
 // name of each path. A flag must be refused, and so must an argument of an action that changes a
 // ring. Other arguments must harm no file that the full line spares.
 func TestEmptyVariable(t *testing.T) {
+	need.Slow(t)
 	// Some verbs handle signals, and the first handler of a process must not begin in simulated time.
 	_, stop := signal.NotifyContext(t.Context(), syscall.SIGHUP)
 	stop()

@@ -28,6 +28,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/restore"
 	"github.com/doozer-store/doozer/store"
@@ -164,6 +165,7 @@ var large = strings.Repeat("x", 2000)
 // TestFullStore checks that a size limit stops neither what makes room nor work that
 // already runs.
 func TestFullStore(t *testing.T) {
+	need.Slow(t)
 	playAll(t, []sceneRow{
 		{verbs: "del, set, touch, txn, mv, cp, undo, revert, load, apply", what: "files shrink", play: shrinkFiles},
 		{verbs: "load, revert", what: "early files need the room of later ones", play: func(s scene) {

@@ -49,6 +49,7 @@ var longRunning = map[string]string{
 // TestNothingSilent checks that each long-running verb reports an outage and its end, and exits
 // if the store is replaced.
 func TestNothingSilent(t *testing.T) {
+	need.Slow(t)
 	checkCovered(t, verbsWhere(func(*cobra.Command) bool { return true }), slices.Collect(maps.Keys(longRunning)), map[string]string{
 		"it ends by itself": readingVerbs + ", add, apply, backup, check, cp, del, edit, forget, locks, mv, revert, ring, sequence, set, touch, " +
 			"txn, undo, access add, access apply, access ls, access rm, cluster cancel, cluster level, cluster remove, cluster size, " +

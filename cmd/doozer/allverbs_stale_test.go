@@ -23,12 +23,14 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 )
 
 // TestNothingStale checks that no verb shows, waits for or repeats what a restore or the
 // death of a program has made obsolete.
 func TestNothingStale(t *testing.T) {
+	need.Slow(t)
 	playAll(t, []sceneRow{
 		{verbs: "sequence, queue put, set, rev, ring, lock, elect, run, once", what: "nothing is issued twice", play: issueAcrossRestores},
 		{verbs: "load", what: "the copy is restored", play: restoreCopy},

@@ -18,6 +18,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/boot"
 )
 
@@ -349,6 +350,7 @@ func TestDirectoryForGlob(t *testing.T) {
 // TestSavedText gives each verb and flag that reads a file the same text in the forms
 // in which editors save it. The result must be the same.
 func TestSavedText(t *testing.T) {
+	need.Slow(t)
 	const limits = "# é\n/a 1.5 GiB\n/b 500Mi\n/c 2G\n/d 2048 bytes\n/e 10MB\n"
 	const stored = `# é\s+/a 1536MiB\s+/b 500MiB\s+/c 2GB\s+/d 2KiB\s+/e 10MB\s*`
 	type use struct {

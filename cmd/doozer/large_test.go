@@ -45,6 +45,7 @@ func wantChanges(t *testing.T, n *clitest.Node, step clitest.Step, changes, revs
 
 // TestLargeChanges checks that each verb is one rev, or uses batches if the node needs them.
 func TestLargeChanges(t *testing.T) {
+	need.Slow(t)
 	for _, batches := range []bool{false, true} {
 		withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
 			if batches {
@@ -115,6 +116,7 @@ func TestBeyondOneTransaction(t *testing.T) {
 // TestWriteMeanwhile writes a file after a verb has read the directory. Only a change of a
 // file that the verb changes too is a conflict. For revert, that is any file of its glob.
 func TestWriteMeanwhile(t *testing.T) {
+	need.Slow(t)
 	for _, tt := range []struct {
 		line, path string
 		changes    int // of the verb; 0 if it must fail

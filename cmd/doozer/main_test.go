@@ -17,6 +17,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/version"
 )
 
@@ -142,6 +143,9 @@ func TestMinority(t *testing.T) {
 	for name, stop := range map[string]func(*doozertest.Node){"frozen": (*doozertest.Node).Freeze, "killed": (*doozertest.Node).Crash} {
 		for _, leaderStays := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, leader stays %v", name, leaderStays), func(t *testing.T) {
+				if name != "killed" || leaderStays {
+					need.Slow(t)
+				}
 				program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 					c := n.Cluster
 					n.Addr = c.URI()

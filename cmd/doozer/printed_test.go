@@ -38,6 +38,7 @@ type writeCase struct {
 // TestPrintedUndo runs the commands that write in a random order, beside a colleague. Each must
 // print only its own revs, and what it prints must take back all of its changes.
 func TestPrintedUndo(t *testing.T) {
+	need.Slow(t)
 	seeds := need.Size[uint64](1, 2) // there are two kinds of caller
 	if need.AtLeast(need.Long) {
 		seeds = 30

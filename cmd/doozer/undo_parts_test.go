@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -40,6 +41,7 @@ func afterFirstTxn(t *testing.T, n *clitest.Node, f func()) {
 // TestUndoOfOnePart checks that undo finds all revs of each verb from any of them, although
 // another client has written in between.
 func TestUndoOfOnePart(t *testing.T) {
+	need.Slow(t)
 	for _, line := range []string{
 		"apply files /b --yes -m why", "load dump", "cp -r /a /b", "mv /a /b", "del -r /a", "undo FILLED", "revert /a --to EMPTY",
 		"access apply rules --yes",
@@ -107,6 +109,7 @@ func TestUndoOfChangeWithMissingPart(t *testing.T) {
 
 // TestPartialRevertIgnoresSkippedFiles changes files that a partial revert would skip anyway.
 func TestPartialRevertIgnoresSkippedFiles(t *testing.T) {
+	need.Slow(t)
 	for path, status := range map[string]int{"/app/jobs/new": cli.StatusDone, "/app/jobs/keep": cli.StatusCondition} {
 		withKeys(t, smallHistory, func(t *testing.T, n *clitest.Node) {
 			n.Write(t, "/app/jobs/keep", "x")
@@ -121,6 +124,7 @@ func TestPartialRevertIgnoresSkippedFiles(t *testing.T) {
 
 // TestRevertNoticesNewFile creates a file during reverts that have no condition on a directory.
 func TestRevertNoticesNewFile(t *testing.T) {
+	need.Slow(t)
 	for _, tt := range []struct {
 		glob, path string
 		batches    bool
@@ -217,6 +221,7 @@ func TestPreviewReadsFewLogs(t *testing.T) {
 
 // TestPreviewAbridgesBusyFile checks that a program's changes take one short line.
 func TestPreviewAbridgesBusyFile(t *testing.T) {
+	need.Slow(t)
 	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
 		bad := n.Write(t, "/a", "bad")
 		for range 300 {

@@ -34,6 +34,7 @@ type undoTwin struct {
 // TestUndoAgainstTwin undoes random revs. Each undo must have the result of the twin, or change
 // nothing for a reason that the twin accepts.
 func TestUndoAgainstTwin(t *testing.T) {
+	need.Slow(t)
 	seeds := need.Size[uint64](1, 3)
 	if need.AtLeast(need.Long) {
 		seeds = 60

@@ -67,11 +67,7 @@ func TestTwinOnDisk(t *testing.T) {
 // in the state after the last durable step, or after a later step that was started.
 func TestPowerCutAtEveryOperation(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
-	seeds := uint64(12)
-	if need.Quick() {
-		seeds = 3
-	}
-	for seed := range seeds {
+	for seed := range need.Size[uint64](1, 12) {
 		for cut := 0; ; cut++ {
 			fs := faultfs.New()
 			fs.SetFault(faultfs.CutAfter(cut))

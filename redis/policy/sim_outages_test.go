@@ -73,7 +73,7 @@ var outages = []outage{
 func TestOutages(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
 	t.Parallel()
-	playAll(t, outages, simSeeds(t, 4, 8))
+	playAll(t, outages, simSeeds(t, 1, 8))
 }
 
 // playAll plays outages with each kind of data.

@@ -12,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/ctl"
@@ -73,6 +74,7 @@ func TestMetricsByToken(t *testing.T) {
 // TestKeyOfNode checks that the key of a node has all rights only while the node is
 // a member. Before and after that, the key can only be used to join.
 func TestKeyOfNode(t *testing.T) {
+	need.Slow(t)
 	dir := t.TempDir()
 	key := filepath.Join(dir, "key")
 	a := keys.Member{Name: "a", Host: "127.0.0.1", Client: loopback.Addr(t), Peer: loopback.Addr(t)}

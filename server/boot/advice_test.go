@@ -17,6 +17,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/boot"
@@ -25,6 +26,7 @@ import (
 
 // A node lacks a key's rule, because it is empty or cut off. It says so, and the client keeps trying.
 func TestAdviceOfNodeThatIsBehind(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	for empty, warning := range map[bool]string{true: "serves no reads", false: "serves only local reads"} {
 		var join string

@@ -86,6 +86,7 @@ func TestDiskWarning(t *testing.T) {
 
 // A node whose log can't begin a new segment exits, and loses the good copy in its memory.
 func TestRepairWaitsForRoom(t *testing.T) {
+	need.Slow(t)
 	for _, full := range []string{"a", datadir.LogDir} {
 		simulateAs(t, full, func(t *testing.T, c *testCluster) {
 			var isFull atomic.Bool

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/ctl"
 )
 
@@ -54,6 +55,7 @@ func (c *testCluster) startWithLaggingDNS(lag time.Duration, old func(*testClust
 
 // TestJoinWaitsForDNS checks that a node joins although its name lags, even for longer than a cache of 30 s.
 func TestJoinWaitsForDNS(t *testing.T) {
+	need.Slow(t)
 	for _, row := range []struct {
 		name string
 		lag  time.Duration
@@ -74,6 +76,7 @@ func noAddress(*testCluster) string { return "" }
 
 // TestJoinWithWrongName checks that the log and the error name the flag and the cause.
 func TestJoinWithWrongName(t *testing.T) {
+	need.Slow(t)
 	simulate(t, func(t *testing.T, c *testCluster) {
 		_, err := Start(c.startWithLaggingDNS(time.Hour, noAddress))
 		const want = "no such host; correct its --listen or --advertise"

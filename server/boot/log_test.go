@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/consensus/wal"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/datadir"
 )
 
@@ -86,6 +87,7 @@ func (c *testCluster) stopCovered() {
 // TestCoveredDamageInTheLog damages the first, a middle or the last write in the log of a
 // node that has no peers.
 func TestCoveredDamageInTheLog(t *testing.T) {
+	need.Slow(t)
 	for _, write := range []int{1, 20, 40} {
 		simulateAs(t, fmt.Sprint("write ", write), func(t *testing.T, c *testCluster) {
 			cfg := c.startSingle()
@@ -124,6 +126,7 @@ func TestLogIsKeptIfTheCheckpointIsDamagedToo(t *testing.T) {
 // TestNewestSegmentIsDeleted also starts the node without a record of that segment, as an
 // older version leaves it, and with the record that a crash leaves.
 func TestNewestSegmentIsDeleted(t *testing.T) {
+	need.Slow(t)
 	for name, behind := range map[string]func(seq uint64) uint64{
 		"recorded":          nil,
 		"after a downgrade": func(uint64) uint64 { return 0 },

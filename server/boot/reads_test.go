@@ -9,10 +9,12 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestGetTakesOneRoundTrip gets a file at the leader, at each follower and at a standby.
 func TestGetTakesOneRoundTrip(t *testing.T) {
+	need.Slow(t)
 	const roundTrip = 60 * time.Millisecond
 	for _, voters := range []int{3, 5} {
 		t.Run(fmt.Sprint(voters, " voters"), func(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/datadir"
 )
@@ -17,6 +18,7 @@ func (c *testCluster) awaitProbe(name string) {
 // TestRollingRestartMeetsDamage stops each node as soon as the one before is ready, as
 // Kubernetes does. All of them rejoin, so a probe that succeeds too early ends the majority for good.
 func TestRollingRestartMeetsDamage(t *testing.T) {
+	need.Slow(t)
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.scrubbing(0, "a", "b", "c")
 		c.fill()
@@ -33,6 +35,7 @@ func TestRollingRestartMeetsDamage(t *testing.T) {
 
 // A standby is ready, also if it replaces another standby.
 func TestStandbyIsReady(t *testing.T) {
+	need.Slow(t)
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.start("a", "b", "c")
 		c.ready()

@@ -221,6 +221,7 @@ func TestRecoverAsksForNoFormerMember(t *testing.T) {
 
 // Clusters whose nodes have the same names have the same bootstrap id.
 func TestRecoverRefusesTwoClusters(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	dirs := []string{filepath.Join(crashedCluster(t), "a"), filepath.Join(crashedCluster(t), "b")}
 	if _, err := restore.RecoverAll(t.Context(), dirs, "", nil); err == nil || !strings.Contains(err.Error(), "different clusters") {
@@ -230,6 +231,7 @@ func TestRecoverRefusesTwoClusters(t *testing.T) {
 
 // TestRecoverIsExactOrRefuses damages two or three directories at random.
 func TestRecoverIsExactOrRefuses(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	image := crashedCluster(t)
 	seeds := 10

@@ -166,6 +166,9 @@ func TestDamagedNodeReturns(t *testing.T) {
 				continue
 			}
 			t.Run(filepath.Base(row.file)+" "+harm, func(t *testing.T) {
+				if row.file != "state.db" {
+					need.Slow(t)
+				}
 				simulate(t, func(t *testing.T, c *testCluster) {
 					c.startWithJewel()
 					c.stop("c")
@@ -227,6 +230,7 @@ func TestVanishedEndOfTheLog(t *testing.T) {
 // TestDyingDisk checks that each rejoin has a new id and keeps the old files, and that the node
 // gives up until an operator has removed them.
 func TestDyingDisk(t *testing.T) {
+	need.Slow(t)
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.startWithJewel()
 		dir := filepath.Join(c.dir, "c")
@@ -287,6 +291,7 @@ func (c *testCluster) moveLog(dir string) string {
 }
 
 func TestDamagedNodeStaysOut(t *testing.T) {
+	need.Slow(t)
 	for _, row := range []struct {
 		name    string
 		prepare func(*testCluster, *Config)
@@ -368,6 +373,7 @@ func TestDamagedSingleNodeRefusesAtOnce(t *testing.T) {
 
 // TestRejoinAfterAPowerCut starts the damaged node first, and without flags for its cluster.
 func TestRejoinAfterAPowerCut(t *testing.T) {
+	need.Slow(t)
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.startWithJewel()
 		a, b, own := c.config("a"), c.config("b"), c.config("c")
@@ -405,6 +411,7 @@ func TestRejoinAfterAPowerCut(t *testing.T) {
 
 // TestRejoinAtAnUpgrade damages a directory without spare.json, as earlier versions leave it.
 func TestRejoinAtAnUpgrade(t *testing.T) {
+	need.Slow(t)
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.startWithJewel()
 		c.stop("c")
@@ -418,6 +425,7 @@ func TestRejoinAtAnUpgrade(t *testing.T) {
 // TestJoinedNodeRejoins checks that a node with --join does not take a directory without
 // identity, log and checkpoint for a new one. It would get its old id again.
 func TestJoinedNodeRejoins(t *testing.T) {
+	need.Slow(t)
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.startWithJewel()
 		c.stop("c")
@@ -436,6 +444,7 @@ func TestJoinedNodeRejoins(t *testing.T) {
 }
 
 func TestRejoinWithKeys(t *testing.T) {
+	need.Slow(t)
 	simulate(t, func(t *testing.T, c *testCluster) {
 		var members []keys.Member
 		for _, name := range []string{"a", "b", "c"} {

@@ -148,6 +148,7 @@ func (c *testCluster) rescueAlone(file string) outcome {
 }
 
 func TestRemediesForOneNode(t *testing.T) {
+	need.Slow(t)
 	eachHarm(t, []damagedFile{
 		{"state.db", "bit", []outcome{recovered}},
 		{"old segment", "", []outcome{gaveUp}}, // see wal.ErrEndInDoubt
@@ -197,6 +198,7 @@ func TestRemedyWithoutAnIdentity(t *testing.T) {
 }
 
 func TestRemediesForAMajority(t *testing.T) {
+	need.Slow(t)
 	eachHarm(t, []damagedFile{
 		{"state.db", "", []outcome{recovered}},
 		{"old segment", "", []outcome{gaveUp}}, // see wal.ErrEndInDoubt
@@ -255,6 +257,7 @@ func TestRemedyForAMinority(t *testing.T) {
 
 // The successor of c has its name and can start, but it has no vote.
 func TestRemedyBeforeASuccessorVotes(t *testing.T) {
+	need.Slow(t)
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.scrubbing(0, "a", "b", "c")
 		c.fill()
@@ -273,6 +276,7 @@ func TestRemedyBeforeASuccessorVotes(t *testing.T) {
 
 // TestRemedyForFilesThatAreIntact checks the directories that recover must not send to a start.
 func TestRemedyForFilesThatAreIntact(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	image := crashedCluster(t)
 	for _, row := range []struct {

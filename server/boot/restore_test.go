@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/internal/format/etcdfile"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/datadir"
@@ -119,6 +120,7 @@ func TestRestoredNode(t *testing.T) {
 // TestLeftBehind recovers a cluster from one node. The two lost nodes return
 // together and must exit. They can start again only after Reopen.
 func TestLeftBehind(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	c := overTCP(t)
 	c.start("a", "b", "c")
@@ -166,6 +168,7 @@ func TestRecoverNothing(t *testing.T) {
 // TestEveryRestoreEndsLeases checks the promises to programs written for etcd: no lease or
 // leased key survives, and the term rises.
 func TestEveryRestoreEndsLeases(t *testing.T) {
+	need.Slow(t)
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.start("a", "b", "c")
 		c.ready()

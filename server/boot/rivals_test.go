@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/server/restore"
 )
@@ -131,6 +132,7 @@ func TestRestoreBesideOldNodes(t *testing.T) {
 // first restored cluster returns beside the second one. Of the two, the node with
 // the older timeline exits, although the timelines may have the same epoch.
 func TestJoinedNodeMeetsAnotherHistory(t *testing.T) {
+	need.Slow(t)
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.start("a", "b", "c")
 		c.ready()

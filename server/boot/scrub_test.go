@@ -191,6 +191,9 @@ func TestScrub(t *testing.T) {
 				if !slices.Contains(quick, file+"/"+how) {
 					need.Tier(t, 3)
 				}
+				if file != "old segment" {
+					need.Slow(t)
+				}
 				simulate(t, func(t *testing.T, c *testCluster) {
 					c.scrubbing(5*time.Second, "a", "b", "c")
 					c.fill()
@@ -292,6 +295,7 @@ func TestBackupAvoidsNode(t *testing.T) {
 // TestFollowerNeedsDamagedData lets a follower catch up with a leader whose files are damaged.
 // If the third node is down, no peer can confirm the leader's state before the repair.
 func TestFollowerNeedsDamagedData(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	for _, row := range []struct {
 		name  string
@@ -446,6 +450,7 @@ func TestNoSpareCheckpointsOnLowDisk(t *testing.T) {
 
 // TestRestartsBoundTheLog restarts a node, always before a regular checkpoint is due.
 func TestRestartsBoundTheLog(t *testing.T) {
+	need.Slow(t)
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.spec = "a=" + c.addr()
 		cfg := c.config("a")
@@ -477,6 +482,7 @@ func TestScrubPauses(t *testing.T) {
 
 // TestRepairChecksItsResult damages a file again while the repair waits for a majority.
 func TestRepairChecksItsResult(t *testing.T) {
+	need.Slow(t)
 	simulate(t, func(t *testing.T, c *testCluster) {
 		for _, name := range []string{"a", "b", "c"} {
 			cfg := c.config(name)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/address"
 	"github.com/doozer-store/doozer/server/ctl"
@@ -17,6 +18,7 @@ import (
 // TestAllMove gives all nodes new addresses at once. Each node gets one of them
 // with --join.
 func TestAllMove(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	names := []string{"a", "b", "c"}
 	for _, row := range []struct {
@@ -77,6 +79,7 @@ func TestAllMove(t *testing.T) {
 // TestTwoSwapPlaces makes two nodes swap their addresses. They learn the new ones
 // from the third node.
 func TestTwoSwapPlaces(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	for _, row := range []struct {
 		name string

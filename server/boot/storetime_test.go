@@ -8,11 +8,13 @@ import (
 	"github.com/doozer-store/doozer/client/inspect"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // A live program never looks dead after an outage, even if it is the last to get through. A dead one
 // does soon.
 func TestSessionsAfterAnOutage(t *testing.T) {
+	need.Slow(t)
 	const lateBy = 5 * time.Second
 	for name, tt := range map[string]struct{ fail, mend func(*doozertest.Node) }{
 		"partition": {(*doozertest.Node).Isolate, func(*doozertest.Node) {}},

@@ -75,6 +75,7 @@ func TestSweepServesShortJobs(t *testing.T) {
 // A new job begins every two seconds, so the queue always has a live waiter. The first holder dies
 // before the node sweeps, and the others at several moments of a round.
 func TestSweepServesOverlappingJobs(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	doozertest.Run(t, doozertest.Options{Nodes: 1}, func(t *testing.T, c *doozertest.Cluster) {
 		db := c.Client()

@@ -18,6 +18,7 @@ import (
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/boot"
 )
@@ -242,6 +243,7 @@ func TestViewWithoutMajority(t *testing.T) {
 
 // Fifty pages keep a node busy for a tenth of the time at most. Those with the same rights share its reads.
 func TestLoadOfViews(t *testing.T) {
+	need.Slow(t)
 	const tabs, length = 50, 30 * time.Second
 	for _, tt := range []struct {
 		name, rule string
@@ -332,6 +334,7 @@ func TestProblemsMetric(t *testing.T) {
 
 // A list that is too long for the node fails alone, and never counts as healthy.
 func TestTooManyFiles(t *testing.T) {
+	need.Slow(t)
 	onSite(t, doozertest.Options{}, func(s site) {
 		for i := range 33 {
 			s.set(fmt.Sprint("/ring/", i), strings.Repeat(" ", 1<<20-1))
@@ -349,6 +352,7 @@ func TestTooManyFiles(t *testing.T) {
 
 // More buried jobs than the node reads are still a problem, and hide no other one.
 func TestTooManyJobs(t *testing.T) {
+	need.Slow(t)
 	onSite(t, doozertest.Options{}, func(s site) {
 		for i := range 31 { // they use up most of what the node reads
 			s.set(fmt.Sprint("/flag/", i), strings.Repeat(" ", 1<<20-1))

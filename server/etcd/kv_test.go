@@ -8,6 +8,7 @@ import (
 	"github.com/doozer-store/doozer/doozertest"
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/boot"
 )
 
@@ -47,6 +48,7 @@ func TestManyKeysEndAtOneRev(t *testing.T) {
 
 // TestMoreThanOneCommitHolds checks that a delete is then refused, but a lease still ends.
 func TestMoreThanOneCommitHolds(t *testing.T) {
+	need.Slow(t)
 	run(t, doozertest.Options{}, func(t *testing.T, _ *doozertest.Cluster, e *caller) {
 		const keys = 2200
 		lease := e.grant(1000)

@@ -64,6 +64,7 @@ func TestLargeTxn(t *testing.T) {
 
 // Each read needs all the memory of an identity, so they can only succeed one after the other.
 func TestLargeReadsWait(t *testing.T) {
+	need.Slow(t)
 	need.NoRace(t, "it copies 400 MB")
 	runAsAnn(t, "write /etcd/**\n", func(t *testing.T, _ *doozertest.Cluster, ann, _ *caller) {
 		const keys = 65

@@ -19,6 +19,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/boot"
@@ -118,6 +119,7 @@ func wantsNoData(t *testing.T, c *doozertest.Cluster, n *doozertest.Node) {
 
 // TestReplacedNode reads at all ports of a node that has lost its disk.
 func TestReplacedNode(t *testing.T) {
+	need.Slow(t)
 	var join string
 	o := doozertest.Options{Nodes: 3, Configure: func(cfg *boot.Config) { cfg.Join = join }}
 	run(t, o, func(t *testing.T, c *doozertest.Cluster, _ *caller) {
@@ -158,6 +160,7 @@ func TestReplacedNode(t *testing.T) {
 
 // TestReturningNode checks that etcd's clients avoid a node with old data while it catches up.
 func TestReturningNode(t *testing.T) {
+	need.Slow(t)
 	run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster, _ *caller) {
 		n := leaveBehind(t, c)
 		n.Restart()

@@ -14,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	"github.com/doozer-store/doozer/internal/format/etcdfile"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/admission"
@@ -229,6 +230,7 @@ func TestRanges(t *testing.T) {
 
 // TestPagesCountAllKeys compares pages with a sorted list, among files that are no keys.
 func TestPagesCountAllKeys(t *testing.T) {
+	need.Slow(t)
 	r := rand.New(rand.NewPCG(1, 1))
 	parts := []string{"/", "a", "b", "c", "d", "0", "1", "-", ".", "%", "=", "\x00", strings.Repeat("x", 233)}
 	randomKey := func() string {

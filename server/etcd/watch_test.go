@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/doozertest"
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/boot"
 )
@@ -46,6 +47,7 @@ func (e *caller) withDeadline() *caller {
 
 // TestStreamForEachWatch uses watches as jetcd does.
 func TestStreamForEachWatch(t *testing.T) {
+	need.Slow(t)
 	run(t, doozertest.Options{}, func(t *testing.T, _ *doozertest.Cluster, e *caller) {
 		e = e.withDeadline()
 		var w pb.Watch_WatchClient
@@ -88,6 +90,7 @@ func runWithHistory(t *testing.T, f func(t *testing.T, c *doozertest.Cluster, e 
 // TestQuietWatch resumes a watch after a stop or a crash of its node. Other keys have filled the
 // history meanwhile. Only a watch that would otherwise be lost may get a response without events.
 func TestQuietWatch(t *testing.T) {
+	need.Slow(t)
 	for _, row := range []struct {
 		name      string
 		exists    bool // the directory of the watch has a key

@@ -14,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/backup/archive"
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 const every, keep = time.Minute, time.Minute
@@ -134,6 +135,7 @@ func TestDeletedInAQuietStore(t *testing.T) {
 
 // A copy uploads the newest change file at each run, so that file must end long before the next backup.
 func TestChangeFilesEndBetweenBackups(t *testing.T) {
+	need.Slow(t)
 	doozertest.Run(t, doozertest.Options{Nodes: 1}, func(t *testing.T, c *doozertest.Cluster) {
 		q := &quietStore{T: t, db: c.Client(), dir: t.TempDir()}
 		a := &archive.Archiver{DB: q.db, Dir: q.dir, Every: 6 * time.Hour}

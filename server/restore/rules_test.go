@@ -16,6 +16,7 @@ import (
 	"github.com/doozer-store/doozer/client/sequence"
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/restore"
@@ -152,6 +153,7 @@ func TestRestoreToEarlierMoment(t *testing.T) {
 
 // TestSecondRestore restores Monday by mistake, works on, and then restores Wednesday.
 func TestSecondRestore(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	var wednesday int64

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
+
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 func TestStateOfRival(t *testing.T) {
@@ -109,7 +111,7 @@ func TestClaimsInAnyOrder(t *testing.T) {
 		superseded      bool // on its disk
 		asked           map[string]Rival
 	}
-	for run := range 20_000 {
+	for run := range need.Size(4_000, 20_000) {
 		nodes := make([]*node, 2+rnd.IntN(3))
 		for i := range nodes {
 			nodes[i] = &node{Node: Node{

@@ -11,12 +11,14 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestWatchLeavesCutOffNode cuts a node off from its peers while clients still reach
 // it. Its HTTP watch ends. A watch and an Await that know other nodes continue there.
 // A watch that knows only this node continues when the node is back.
 func TestWatchLeavesCutOffNode(t *testing.T) {
+	need.Slow(t)
 	for _, tt := range []struct {
 		name         string
 		leader       bool

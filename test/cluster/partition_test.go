@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/drill/proxy"
 	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // term returns the highest term of the nodes.
@@ -41,6 +42,9 @@ func TestPartition(t *testing.T) {
 		"followers apart":           "12 21",
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "leader and follower apart" {
+				need.Slow(t)
+			}
 			doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
 				leader := c.Leader()
 				nodes := append([]*doozertest.Node{leader}, others(c, leader)...)

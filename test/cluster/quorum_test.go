@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestNoMajority stops two of three nodes. Local reads continue. Other requests fail at
@@ -18,6 +19,9 @@ func TestNoMajority(t *testing.T) {
 	for name, stop := range map[string]func(*doozertest.Node){"frozen": (*doozertest.Node).Freeze, "killed": (*doozertest.Node).Crash} {
 		for _, leaderStays := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, leader stays %v", name, leaderStays), func(t *testing.T) {
+				if name != "killed" || !leaderStays {
+					need.Slow(t)
+				}
 				doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
 					third := c.Leader()
 					if !leaderStays {

@@ -19,6 +19,7 @@ import (
 // lost, and the leader must stay. Nine values keep a link busy for most of a call's timeout.
 // Fewer fit if the leader has writers too, because their values reach its queue sooner.
 func TestThinLinks(t *testing.T) {
+	need.Slow(t)
 	thin := doozertest.Link{BitsPerSecond: 10e6}
 	far := doozertest.Link{BitsPerSecond: 20e6, Delay: 60 * time.Millisecond}
 	for i, tt := range []struct {

@@ -198,6 +198,7 @@ const (
 )
 
 func TestGraphsOfFive(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	r := testbed.Rand(t)
 	graphs := []graph{chainOfFive, "1-2 2-0 0-3 3-4", "1-2 2-3 3-4", starOfFive, "0>1 1>2 2>3 3>4 4>0"}
@@ -229,6 +230,7 @@ func TestStarWithHubBehind(t *testing.T) {
 // With keys, a node accepts only the certificate of the peer itself. So this test passes
 // only if TLS is end to end.
 func TestChainWithKeys(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	doozertest.Run(t, doozertest.Options{Nodes: 5, Keys: true}, func(t *testing.T, c *doozertest.Cluster) {
 		checkGraph(t, c, leaderFirst(c), chainOfFive)
@@ -236,6 +238,7 @@ func TestChainWithKeys(t *testing.T) {
 }
 
 func TestBrokenLinkIsNamed(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
 		cl := c.Client()

@@ -17,6 +17,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/boot"
 	"github.com/doozer-store/doozer/server/restore"
 	"github.com/doozer-store/doozer/store"
@@ -186,6 +187,7 @@ func (w *world) openAs(key string, stay bool, nodes ...*doozertest.Node) *client
 // TestSmallNodes checks that rewrites of a large file leave a history that fits into a
 // small node. It is not part of the matrix, because it limits the whole process.
 func TestSmallNodes(t *testing.T) {
+	need.Slow(t)
 	const memory, historyMiB = 160 << 20, 8
 	t.Setenv("GOMEMLIMIT", "160MiB") // the runtime has already read it
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(memory))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/boot"
 	"github.com/doozer-store/doozer/server/ctl"
 )
@@ -65,6 +66,7 @@ func (w *world) wantStandby(name string) {
 }
 
 func TestHungDiskIsReplaced(t *testing.T) {
+	need.Slow(t)
 	for _, role := range []string{"follower", "leader"} {
 		t.Run(role, func(t *testing.T) {
 			withStandby(t, func(w *world) {
@@ -92,6 +94,7 @@ func TestHungDiskIsReplaced(t *testing.T) {
 
 // TestAllDisksHang checks that the cluster continues as it was when its storage is back.
 func TestAllDisksHang(t *testing.T) {
+	need.Slow(t)
 	withStandby(t, func(w *world) {
 		term := w.term()
 		// One voter lacks the last committed entry.
@@ -122,6 +125,7 @@ func TestAllDisksHang(t *testing.T) {
 
 // TestFoundingOnSlowDisks founds a cluster on slow disks, and then stops and kills leaders.
 func TestFoundingOnSlowDisks(t *testing.T) {
+	need.Slow(t)
 	doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
 		w := &world{t: t, c: c, ctx: t.Context()}
 		w.wipe()

@@ -16,7 +16,7 @@
 // once, and an operator then changes the members. Most of its cases are in tier 3.
 //
 // To add a promise, add a row to promises in promises_test.go. The faults are in
-// faults_test.go. In tier 1, a new cluster meets every fault, and the nodes of an aged one
-// are killed. Tier 2 adds the other ways in which an aged cluster can lose a node. Tier 3
-// runs all combinations.
+// faults_test.go. In tier 1, the nodes of a new cluster are killed. In tier 2, a new cluster
+// meets every fault, and an aged one loses its nodes in every way. Tier 3 runs all
+// combinations.
 package matrix

@@ -17,6 +17,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // These tests check that what a node says about its health is true.
@@ -98,6 +99,7 @@ func (w *world) wantStale(stale *doozertest.Node) {
 }
 
 func TestNodeThatServesNothing(t *testing.T) {
+	need.Slow(t)
 	allHoles := func(w *world, n *doozertest.Node) {
 		for _, other := range w.others(n) {
 			w.c.BlackHole(n, other)
@@ -139,6 +141,7 @@ func TestNodeThatServesNothing(t *testing.T) {
 }
 
 func TestLeaderThatCommitsNothing(t *testing.T) {
+	need.Slow(t)
 	withThree(t, func(w *world) {
 		leader := w.c.Leader()
 		warns := func() bool {
@@ -185,6 +188,7 @@ func (w *world) openAtFollower() (*client.Client, *doozertest.Node) {
 
 // A client that stays sends no copies to the leader, so only the node's headers make it leave.
 func TestClientLeavesFollowerThatServesNothing(t *testing.T) {
+	need.Slow(t)
 	faults := []struct {
 		name   string
 		inject func(*world, *doozertest.Node)
@@ -218,6 +222,7 @@ func TestClientLeavesFollowerThatServesNothing(t *testing.T) {
 
 // Within the documented bounds, no node warns, and no client leaves its node.
 func TestSlowIsNotStale(t *testing.T) {
+	need.Slow(t)
 	for _, f := range partialFaults {
 		if !f.all || strings.Contains(f.name, "client") {
 			continue

@@ -18,6 +18,7 @@ const holeOutage = 10 * time.Second
 // TestBlackHoles checks that each node with working links to a majority completes large
 // writes. The holes are on one link of the leader or of a follower, or on all its links.
 func TestBlackHoles(t *testing.T) {
+	need.Slow(t)
 	for _, o := range []doozertest.Options{{Nodes: 3}, {Nodes: 3, Keys: true}, {Nodes: 5}, {Nodes: 5, Keys: true}} {
 		for _, role := range []string{"leader", "follower"} {
 			for _, links := range []int{1, o.Nodes - 1} {

@@ -27,7 +27,7 @@ func TestMatrix(t *testing.T) {
 	for _, age := range ages {
 		for i, f := range cleanFaults {
 			t.Run(age.name+"/"+f.name, func(t *testing.T) {
-				if age.aged && i > 0 {
+				if age.aged || i > 0 {
 					need.Slow(t)
 				}
 				testRow(t, age, f)
@@ -38,6 +38,7 @@ func TestMatrix(t *testing.T) {
 				if age.aged {
 					need.Tier(t, need.Long)
 				}
+				need.Slow(t)
 				testRow(t, age, f)
 			})
 		}

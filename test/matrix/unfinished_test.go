@@ -47,6 +47,7 @@ func (w *world) interrupt(wish client.MembersWish, fail func(*doozertest.Node), 
 
 // TestChangeContinues checks that a change ends when the node that it needs is back.
 func TestChangeContinues(t *testing.T) {
+	need.Slow(t)
 	withMembers(t, 1, 1, func(w *world, nodes []*doozertest.Node) {
 		w.interrupt(client.MembersWish{Out: "a", In: "b"}, (*doozertest.Node).HangDisk, nodes[1])
 		w.c.Heal()
@@ -56,6 +57,7 @@ func TestChangeContinues(t *testing.T) {
 
 // TestRecoverFromAChange loses nodes for good while a change needs them.
 func TestRecoverFromAChange(t *testing.T) {
+	need.Slow(t)
 	for i, cmd := range []command{
 		{name: "swap the only voter", voters: 1, standbys: 1, faulty: []int{1}, wish: swap(0, 1)},
 		{name: "swap", voters: 3, standbys: 1, faulty: []int{1, 3}, wish: swap(2, 3)},

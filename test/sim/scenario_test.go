@@ -49,6 +49,7 @@ func (w *world) leader() *node {
 // TestStalledDiskOfTheLeader checks that the other nodes continue while the
 // leader's disk stalls.
 func TestStalledDiskOfTheLeader(t *testing.T) {
+	need.Slow(t)
 	need.NoRace(t, "it has one goroutine")
 	for seed := range seeds(t, fewer(10)) {
 		w := scenario(t, seed+1, 3+2*int(seed%2))
@@ -208,6 +209,7 @@ func TestReceiverOfASnapshotDies(t *testing.T) {
 // leader. The follower's disk stalls, so it writes the old leader's entries late,
 // together with the entries that replaced them on the other nodes.
 func TestStalledDiskBesideAnOldLeader(t *testing.T) {
+	need.Slow(t)
 	need.NoRace(t, "it has one goroutine")
 	for seed := range seeds(t, fewer(6)) {
 		seed += 5

@@ -70,7 +70,7 @@ func TestSeeds(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
 	n, first := *seedsFlag, *seedFlag
 	if n == 0 {
-		n = need.Size(5, 100)
+		n = need.Size(1, 100)
 		first = need.Seed()
 	}
 	if *seedsFlag == 0 && *timeFlag == 0 {
@@ -145,7 +145,7 @@ func fewer(n int) int {
 // TestReplay checks that a seed always gives the same trace.
 func TestReplay(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
-	for seed := range seeds(t, need.Size(2, 20)) {
+	for seed := range seeds(t, need.Size(1, 20)) {
 		cfg := Config{Seed: 1000 + seed, For: 20 * time.Second}
 		if a, b := mustRun(t, cfg), mustRun(t, cfg); a != b {
 			t.Fatalf("seed %d: results differ: %+v, then %+v", cfg.Seed, a, b)

@@ -33,6 +33,7 @@ func (w *world) drawNode() *node {
 // TestStandbysAndDelays checks that the seeds for clients at standbys and for
 // heartbeats that wait really exercise them.
 func TestStandbysAndDelays(t *testing.T) {
+	need.Slow(t)
 	need.NoRace(t, "it has one goroutine")
 	var total totals
 	for _, seed := range []uint64{5, 20, 25} {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -22,6 +23,7 @@ func hugeDump(dir string) string {
 }
 
 func TestLoadStopsWhenTheStoreIsTooSmall(t *testing.T) {
+	need.Slow(t)
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		n.Write(t, store.LimitsFile, "/small 1MiB")
 		usesNoRev(t, n, clitest.Step{Line: "load -", Stdin: hugeDump("/small"), Status: cli.StatusError, Stderr: ".*the limit of directory /small.*"})
@@ -30,6 +32,7 @@ func TestLoadStopsWhenTheStoreIsTooSmall(t *testing.T) {
 }
 
 func TestLoadRefusesMoreThanFitsInMemory(t *testing.T) {
+	need.Slow(t)
 	t.Setenv("GOMEMLIMIT", "8MiB")
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {

@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/files"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 var program = clitest.Of(Register, files.Register)
@@ -178,6 +179,7 @@ func TestStatusOfLateNode(t *testing.T) {
 
 // A standby whose disk hangs has old files, and will never be ready.
 func TestMembersAtHungStandby(t *testing.T) {
+	need.Slow(t)
 	program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 		c := n.Cluster
 		voter := clitest.Others(c, c.Leader())[0]

@@ -19,6 +19,7 @@ const mayStop = `you may stop any one of a, b, c\n`
 
 // Each fault begins at the instant before the command, when no node has noticed it.
 func TestReadyNoticesNewFaults(t *testing.T) {
+	need.Slow(t)
 	type node = *doozertest.Node
 	program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 		c := n.Cluster
@@ -87,6 +88,7 @@ func TestReadyPrintsWarnings(t *testing.T) {
 
 // A follower of a busy cluster is always behind. The times are simulated.
 func TestReadyUnderLoad(t *testing.T) {
+	need.Slow(t)
 	program.OnCluster(t, clitest.ThreeNodes, func(t *testing.T, n *clitest.Node) {
 		c := n.Cluster
 		clitest.Step{Line: "cluster ready --wait 1m", Stdout: mayStop, Stderr: ".*"}.On(t, n)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 func TestLargeNumbersFail(t *testing.T) {
@@ -30,6 +32,7 @@ func TestLargeNumbersFail(t *testing.T) {
 // A loop or a recursive template can repeat each of these steps. It must fail before it has made
 // its result, and without an assignment.
 func TestEnlargedValuesFail(t *testing.T) {
+	need.Slow(t)
 	for _, c := range []struct{ char, step string }{
 		{"a", `printf "%s%s" $s $s`},
 		{"a", `printf "%[1]s%[1]s" $s`},

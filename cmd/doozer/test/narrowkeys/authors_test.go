@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/server/boot"
 )
@@ -29,6 +30,7 @@ func (c *cluster) endedSession(db *client.Client, id string, files ...sample) {
 
 // TestEndedSessions shows for how long the nodes protect the id of a session.
 func TestEndedSessions(t *testing.T) {
+	need.Slow(t)
 	var log output.Buffer
 	small := func(c *boot.Config) {
 		c.Logger = slog.New(slog.NewTextHandler(&log, nil))

@@ -45,6 +45,7 @@ type world struct {
 }
 
 func TestNarrowKeys(t *testing.T) {
+	need.Slow(t)
 	seeds := uint64(1)
 	if need.AtLeast(need.Long) {
 		seeds = 50
