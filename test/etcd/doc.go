@@ -3,5 +3,6 @@
 // Package conformance, below it, compares the port with a real etcd.
 //
 // Both are in a separate module, so that our users don't depend on etcd's client, server
-// and tests. This package runs in the first tier, and must not import the server.
+// and tests. make test omits them. This package also runs under the race detector, so it must
+// not import the server, which would take long to compile again.
 package etcd
