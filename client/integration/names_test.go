@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 		}
 		return new(net.Dialer).DialContext(ctx, "udp", *addr)
 	}}
-	child.Main(m, map[string]func(){"instance": instance})
+	child.Main(m, map[string]func(){"instance": instance, "server": flagServer, "worker": onceWorker})
 }
 
 func startNameServer(t *testing.T) *nameServer {

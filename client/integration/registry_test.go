@@ -36,7 +36,7 @@ func instance() {
 
 // A killed instance is removed. A stopped instance is removed after its TTL and
 // joins again when it continues.
-func TestProcesses(t *testing.T) {
+func TestRegistryProcesses(t *testing.T) {
 	child.Node(t)
 	var list []*child.Process
 	// With fewer than six, the brake would delay the second removal by a minute.

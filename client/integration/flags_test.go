@@ -1,4 +1,4 @@
-package flags_test
+package integration
 
 import (
 	"context"
@@ -11,22 +11,20 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	. "github.com/doozer-store/doozer/client/flags"
+	"github.com/doozer-store/doozer/client/flags"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/test/child"
 )
 
-func TestMain(m *testing.M) { child.Main(m, map[string]func(){"server": server}) }
-
-// server prints its process id, and then its read-only mode after each change.
-func server() {
+// flagServer prints its process id, and then its read-only mode after each change.
+func flagServer() {
 	fmt.Println("pid", os.Getpid())
 	c, err := client.Open(context.Background(), os.Getenv("DOOZER_URI"))
 	if err != nil {
 		panic(err)
 	}
 	st := &printingStore{Client: c}
-	f, err := Open(context.Background(), st, "web", Config{TTL: 2 * time.Second})
+	f, err := flags.Open(context.Background(), st, "web", flags.Config{TTL: 2 * time.Second})
 	if err != nil {
 		panic(err)
 	}
@@ -41,7 +39,7 @@ func server() {
 // transaction to connect again, so it prints even the shortest time in its safe mode.
 type printingStore struct {
 	*client.Client
-	readOnly atomic.Pointer[Flag[bool]] // nil until Open has returned
+	readOnly atomic.Pointer[flags.Flag[bool]] // nil until Open has returned
 
 	mu   sync.Mutex // guards last
 	last string     // the line that was printed last
@@ -68,7 +66,7 @@ func (s *printingStore) printMode() {
 
 // Await does not wait for a killed program, and waits for a stopped one no longer
 // than its TTL. The stopped program is in its safe mode when it continues.
-func TestProcesses(t *testing.T) {
+func TestFlagsProcesses(t *testing.T) {
 	c, err := client.Open(t.Context(), child.Node(t))
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +88,7 @@ func TestProcesses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if n, err := Await(t.Context(), c, "web", "read-only", rev, nil); n != want || err != nil {
+		if n, err := flags.Await(t.Context(), c, "web", "read-only", rev, nil); n != want || err != nil {
 			t.Errorf("%s: %d programs, %v, want %d", value, n, err, want)
 		}
 	}
@@ -121,7 +119,7 @@ func TestProcesses(t *testing.T) {
 func TestSnapshotWithoutHeader(t *testing.T) {
 	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
 		c.Nodes()[0].Stop()
-		f, err := Open(t.Context(), c.Client(client.WithoutWait()), "web", Config{Snapshot: "testdata/copy-0.8.0"})
+		f, err := flags.Open(t.Context(), c.Client(client.WithoutWait()), "web", flags.Config{Snapshot: "testdata/flags-0.8.0"})
 		if err != nil {
 			t.Fatal(err)
 		}

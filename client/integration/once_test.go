@@ -1,4 +1,4 @@
-package once_test
+package integration
 
 import (
 	"context"
@@ -9,16 +9,14 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	. "github.com/doozer-store/doozer/client/once"
+	"github.com/doozer-store/doozer/client/once"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/test/child"
 )
 
-func TestMain(m *testing.M) { child.Main(m, map[string]func(){"worker": worker}) }
-
-// worker calls Every with a period of an hour. fn runs until it is interrupted, or
+// onceWorker calls Every with a period of an hour. fn runs until it is interrupted, or
 // returns at once if the process has an argument.
-func worker() {
+func onceWorker() {
 	ctx := context.Background()
 	c, err := client.Open(ctx, os.Getenv("DOOZER_URI"))
 	if err != nil {
@@ -28,7 +26,7 @@ func worker() {
 	if err != nil {
 		panic(err)
 	}
-	err = Every(ctx, s, "x", time.Hour, func(ctx context.Context, l *Turn) error {
+	err = once.Every(ctx, s, "x", time.Hour, func(ctx context.Context, l *once.Turn) error {
 		fmt.Println("begin", l.Term())
 		if len(os.Args) > 1 {
 			fmt.Println("end")
@@ -43,7 +41,7 @@ func worker() {
 
 // If a program is killed during a run, or stopped for longer than its TTL, the next
 // program repeats the run.
-func TestProcesses(t *testing.T) {
+func TestOnceProcesses(t *testing.T) {
 	child.Node(t)
 	killed := child.Start(t, "worker")
 	killed.Expect("begin")
