@@ -11,6 +11,7 @@ import (
 	"testing/fstest"
 
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	current "github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 // TestAPI checks that programs written for the previous release's packages for users still
@@ -20,6 +21,7 @@ func TestAPI(t *testing.T) {
 	if Recording() != "" {
 		return // the recorded source contains the API
 	}
+	current.DependOn(t, root())
 	old := source(t, previousRelease)
 	args := []string{filepath.Join(root(), "test", "release", "removed.txt"), old, root()}
 	if out, err := apicheck(append(args, userPackages(t, old)...)...); err != nil {
@@ -57,6 +59,7 @@ var downloads = regexp.MustCompile(`(?m)^go: downloading .*\n`)
 // TestRemovalsNeedListing runs apicheck on two small versions of a module.
 func TestRemovalsNeedListing(t *testing.T) {
 	need.Tier(t, need.All)
+	current.DependOn(t, root())
 	before := moduleWith(t, map[string]string{
 		"a/a.go":    "package a; type T struct{ Kept, Field int }; func (*T) Method() {}; func Gone() {}",
 		"part/p.go": "package part; func New() {}",
