@@ -105,7 +105,8 @@ func startIdle(b *testing.B, c *testbed.Cluster, n int, dirs func(int) []string)
 		if err != nil {
 			b.Fatal(err)
 		}
-		u := &updater{command: cmd, program: programState{running: stored, isSettled: true}, inMemo: stored.variables}
+		u := &updater{command: cmd, policy: policy{inMemo: stored.variables}}
+		u.policy.observe(ladder{wanted: stored, phase: settled})
 		updaters.Go(func() { u.run(ctx) })
 	}
 	awaitCurrent(b, c, n)

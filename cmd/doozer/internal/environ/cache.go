@@ -14,8 +14,8 @@ import (
 	"github.com/doozer-store/doozer/internal/sys/cachefile"
 )
 
-// cache is the file of --cache. Unlike that of client.Follow, it has the last variables with which
-// the program has settled, not the latest. Without a path it does nothing.
+// cache is the file of --cache. Unlike that of client.Follow, it has the last variables that the
+// program has proved, not the latest. Without a path it does nothing.
 type cache struct {
 	path string
 	name string // tells the directories from others
@@ -23,8 +23,8 @@ type cache struct {
 
 	mu       sync.Mutex // guards the fields below
 	file     cachefile.File
-	proved   variables // nil until the program has settled, or the file was read
-	isSaved  bool      // the file has good
+	content  variables // what the file should have; nil until that was stored or read
+	isSaved  bool      // the file has it
 	isDenied bool      // the store's last word was a denial, so there must be no file
 }
 
@@ -50,7 +50,7 @@ func (c *cache) load(db *client.Client) (variables, error) {
 	c.bind(db)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.proved = nil
+	c.content = nil
 	c.isSaved = false
 	var saved savedVariables
 	switch err := c.file.Read(&saved); {
@@ -62,20 +62,20 @@ func (c *cache) load(db *client.Client) (variables, error) {
 	case err != nil:
 		return nil, fmt.Errorf("--cache: %w", err)
 	}
-	c.proved = variables{}
+	c.content = variables{}
 	for name, value := range saved.Variables {
-		c.proved[name] = string(value)
+		c.content[name] = string(value)
 	}
 	c.isSaved = true
-	return c.proved, nil
+	return c.content, nil
 }
 
-// recordProved records the variables of a program that has settled.
-func (c *cache) recordProved(proved variables) {
+// store saves variables that the program has proved.
+func (c *cache) store(proved variables) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.isSaved = c.isSaved && proved.equal(c.proved)
-	c.proved = proved
+	c.isSaved = c.isSaved && proved.equal(c.content)
+	c.content = proved
 	c.save()
 }
 
@@ -102,11 +102,11 @@ func (c *cache) allow() {
 
 // save brings the file up to date. The program keeps running if that fails.
 func (c *cache) save() {
-	if c.isSaved || c.isDenied || c.proved == nil {
+	if c.isSaved || c.isDenied || c.content == nil {
 		return
 	}
 	saved := savedVariables{Saved: time.Now(), Variables: map[string][]byte{}}
-	for name, value := range c.proved {
+	for name, value := range c.content {
 		saved.Variables[name] = []byte(value)
 	}
 	err := c.file.Write(&saved)

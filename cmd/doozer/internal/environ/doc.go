@@ -3,7 +3,8 @@
 //
 // Two goroutines share the work of exec, so that the program never waits for the store. A supervisor
 // starts and stops the program, and reports how it fares. An updater follows the files, waits for
-// this instance's turn, and then passes the new settings to the supervisor.
+// this instance's turn, and then passes the new settings to the supervisor. Neither decides: a ladder
+// and a policy do that without I/O, so that TestSearch can explore their states.
 //
 // Settings are proved once the program has run with them for long enough, or has passed its check.
 // A turn is the time for which an instance holds the lock, and may restart its program.

@@ -15,10 +15,9 @@ import (
 type startupChoices struct {
 	stored settings
 	cached variables // nil without a usable cache
-	// proved are the settings that the lock's memo names, if they can be read.
-	proved settings
-	// isChanging is set if the stored settings have failed, or an instance has its turn.
-	isChanging bool
+	// proved and failed are the settings that the lock's memo names, if they can be read.
+	proved, failed settings
+	isLocked       bool // an instance has its turn
 }
 
 // fallback returns the settings for a program that can't have the stored ones, and describes them.
@@ -26,7 +25,8 @@ type startupChoices struct {
 // The proved settings serve only during a change. An application that was stopped, and whose
 // database has moved since, must not come back with the old one.
 func (s *startupChoices) fallback(cachePath string) (_ settings, description string) {
-	if s.isChanging && s.proved.variables != nil || s.proved.has(s.cached) {
+	isChanging := !s.proved.has(s.stored.variables) && (s.isLocked || s.failed.has(s.stored.variables))
+	if isChanging && s.proved.variables != nil || s.proved.has(s.cached) {
 		return s.proved, fmt.Sprintf("the variables of rev %d, which were proved last", s.proved.written)
 	}
 	return settings{variables: s.cached}, "the variables in " + cachePath + ", which may be outdated"
@@ -90,7 +90,7 @@ func (c *command) readStartup(ctx context.Context, s *startupChoices) error {
 		ctx, cancel := context.WithTimeout(ctx, c.Timeout.Limit) // the program can start without the rest
 		defer cancel()
 		if c.takesTurns() {
-			c.readProved(ctx, db, s)
+			c.readLock(ctx, db, s)
 		}
 		for _, dir := range s.stored.dirs[1:] {
 			if dir.Files == 0 {
@@ -102,9 +102,9 @@ func (c *command) readStartup(ctx context.Context, s *startupChoices) error {
 	})
 }
 
-// readProved sets s.proved and s.isChanging. It leaves out what it can't read: the history may have
+// readLock sets what s has of the lock. It leaves out what it can't read: the history may have
 // dropped a rev, and the first turn reports a denial.
-func (c *command) readProved(ctx context.Context, db *client.Client, s *startupChoices) {
+func (c *command) readLock(ctx context.Context, db *client.Client, s *startupChoices) {
 	latest := s.stored.rev
 	memo, _ := rollout.ReadMemo(ctx, db, c.lock, client.AtRev(latest))
 	if memo.Proved <= 0 || max(memo.Proved, memo.Failed) > latest { // a copy from another store has later revs
@@ -115,9 +115,8 @@ func (c *command) readProved(ctx context.Context, db *client.Client, s *startupC
 		return
 	}
 	entries, _ := readDir(ctx, db, lockqueue.Root+"/"+c.lock+"/e", latest)
-	s.isChanging = len(entries) > 0
-	if !s.isChanging && memo.Failed > 0 {
-		failed, _ := c.read(ctx, db, memo.Failed, latest)
-		s.isChanging = failed.has(s.stored.variables)
+	s.isLocked = len(entries) > 0
+	if !s.isLocked && memo.Failed > 0 {
+		s.failed, _ = c.read(ctx, db, memo.Failed, latest)
 	}
 }
