@@ -38,7 +38,8 @@ type Report struct {
 	// Reason explains the state Failed.
 	Reason string `json:"reason,omitempty"`
 	// Proved is a rev at which the store had the last settings that the program has proved. Written
-	// is the highest rev of their files. Zero means that they are unknown.
+	// is the highest rev of their files. Zero means that they are unknown. Proved is also zero if
+	// going back to them has not helped.
 	Proved  int64 `json:"proved,omitempty"`
 	Written int64 `json:"written,omitempty"`
 }

@@ -467,6 +467,13 @@ var undoAdvice = regexp.MustCompile(`run: doozer .*(undo [\d ]+)`)
 func (f *fleet) awaitStop(result func() rolloutResult) (undo []string) {
 	f.t.Helper()
 	r := result()
+	if f.hasKilledServer && strings.Contains(r.output, "previous variables too") { // it had just gone back
+		f.await("the value is blamed", func() bool {
+			out, _ := f.command("rollout", "/app/env").CombinedOutput()
+			return undoAdvice.Match(out)
+		})
+		r = f.rollout()()
+	}
 	advice := undoAdvice.FindStringSubmatch(r.output)
 	if r.status != 1 || advice == nil || !strings.Contains(r.output, "changes of V") && !f.hasKilledServer {
 		f.t.Fatalf("rollout of a bad value: status %d; want 1, the variable and the undo\n%s", r.status, r.output)

@@ -18,7 +18,8 @@
 //     another try when they pass again.
 //  3. A start tries the stored settings, so that a restart delivers a change in an emergency. If
 //     they fail during a change, the program gets those that were proved last (start.go).
-//  4. Each instance reports its state; see package rollout.
+//  4. Each instance reports its state; see package rollout. It blames a change only once the
+//     previous settings have passed again.
 //  5. One directory names its lock. Several need --lock.
 //
 // No report, note or message has the value of a variable.

@@ -109,7 +109,9 @@ func (l ladder) endTry(o outcome, cause error) (_ ladder, warning string) {
 	case l.rung == onWanted:
 		l.rung, l.wasRejected = onPrevious, o == rejected
 		reason := fmt.Sprintf("%s has failed after changes of %s (%v)", l.name, changed, cause)
-		l.fail(reason)
+		if !l.bothHaveFailed { // otherwise that remains the failure
+			l.fail(reason)
+		}
 		warning = reason + ", so it gets its previous variables"
 	default:
 		l.rung = onWantedAgain

@@ -37,9 +37,6 @@ type decision struct {
 // observe records a new state of the program.
 func (p *policy) observe(latest ladder) {
 	p.program = latest
-	if latest.failures > 0 && p.proved.variables == nil { // a start goes back to what an earlier run has proved
-		p.proved = latest.previous
-	}
 	if latest.isHealthy() && !p.proved.has(latest.running().variables) {
 		p.proved = latest.running()
 	}
@@ -57,11 +54,14 @@ func (p policy) decide(stored settings, turn turnState) (policy, decision) {
 		p.forgotten = p.program.failures
 	}
 	d := decision{report: rollout.Report{State: state, Reason: reason, Proved: p.proved.rev, Written: p.proved.written}}
+	if state == rollout.Failed && stored.unusable == nil && !p.program.isHealthy() {
+		d.report.Proved = 0 // no settings work here, so rollout must name no undo
+	}
 	memo := rollout.Memo{Proved: cmp.Or(p.proved.rev, turn.memo.Proved)}
 	if p.hasFailed(stored) {
 		memo.Failed = p.program.failure.settings.rev
 	}
-	if turn.isHeld && (isCurrent || reason != turn.reason) {
+	if turn.isHeld && (isCurrent || reason != turn.reason || memo.Failed > turn.memo.Failed) {
 		d.memo = &memo
 	}
 	runsThem := stored.has(p.program.running().variables)
@@ -93,11 +93,11 @@ func (p policy) stateWith(stored settings, hasTurn bool) (_ rollout.State, reaso
 		return rollout.Current, ""
 	case runsThem && l.checkErr != nil:
 		return rollout.Failed, fmt.Sprintf("%s runs, but is not healthy (%v)", l.name, l.checkErr)
+	case hasFailed && (l.isHealthy() || l.bothHaveFailed):
+		return rollout.Failed, l.failure.reason
 	case hasFailed && l.checkErr != nil:
 		return rollout.Failed, l.failure.reason + ", and the check fails with its previous variables too"
-	case hasFailed:
-		return rollout.Failed, l.failure.reason
-	case runsThem, hasTurn:
+	case hasFailed, runsThem, hasTurn: // only the run with the previous settings shows what is at fault
 		return rollout.Starting, ""
 	}
 	return rollout.Waiting, ""

@@ -220,19 +220,18 @@ func TestExceptedVariable(t *testing.T) {
 	}
 }
 
-// After the undo of a change that was innocent, nothing is left to undo.
-func TestNoSecondUndo(t *testing.T) {
+// A change is not blamed where the previous variables fail too. Neither is its undo.
+func TestNoUndoOfInnocentChange(t *testing.T) {
 	f := newFleet(t, allRights)
 	f.startChecked()
 	f.settle(1)
 	f.touch("sick-1")
 	f.touch("sick-2")
-	f.set("/env/V", "2")
-	f.until("the check fails with its previous variables too", f.rollout)
-	f.advice("undo")
-	f.until("sh runs, but is not healthy", f.rollout)
-	if text := f.rollout(); strings.Contains(text, "run:") {
-		t.Error(text)
+	for _, step := range [][2]string{{"2", "the check fails with its previous variables too"}, {"1", "sh runs, but is not healthy"}} {
+		f.set("/env/V", step[0])
+		clitest.Step{
+			Line: "rollout /env --wait 10m", Status: cli.StatusCondition, Stdout: `LOCK .* failed\n`, Stderr: `[^\n]*` + step[1] + `[^\n]*\n`,
+		}.Check(t, program, f.cluster.KeyFile())
 	}
 }
 

@@ -26,7 +26,7 @@ func TestSearch(t *testing.T) {
 		}
 	}
 	for _, what := range []string{
-		"a wait passes", "a bad value has stopped", "a start goes back", "both settings fail",
+		"a wait passes", "a bad value is blamed", "a bad value has stopped", "a start goes back", "both settings fail",
 		"a start keeps the stored settings", "a second instance tries a bad value",
 	} {
 		if seen[what] == 0 {
@@ -463,6 +463,8 @@ func (w *world) judgeState() {
 			continue
 		case rollout.Current:
 			current++
+		case rollout.Failed:
+			w.judgeBlame(l, value)
 		}
 		listed++
 		if l.serves == value && l.ladder.phase == settled {
@@ -477,6 +479,20 @@ func (w *world) judgeState() {
 		if serving < listed {
 			w.failf("a wait passes, but only %d of %d instances have proved %s", serving, listed, value)
 		}
+	}
+}
+
+// judgeBlame checks that a failed instance blames only a value that is at fault. It blames the value if
+// rollout would name an undo, or if its reason doesn't say that other settings fail too.
+func (w *world) judgeBlame(l *life, value string) {
+	r := l.report
+	hasUndo := r.Proved > 0 && r.Proved < r.Seen
+	switch {
+	case !hasUndo && (!strings.Contains(r.Reason, "changes of") || strings.Contains(r.Reason, "previous variables too")):
+	case defectOf(value) != sound:
+		w.seen["a bad value is blamed"]++
+	case !w.unlucky[value]:
+		w.failf("%s blames the good value %s", l.name, value)
 	}
 }
 
