@@ -119,6 +119,26 @@ func TestRolloutOutlastsOutage(t *testing.T) {
 	})
 }
 
+// A list that a stall has held up doesn't lengthen the next pause in proportion.
+func TestRolloutAfterStall(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		in := newStandIn(t, n, "app", "/env")
+		rev := n.Write(t, "/env/V", "1")
+		in.say(rollout.Starting, rev)
+		r := n.Start(t, "rollout", "/env", "--wait", "10m", "--timeout", "1m")
+		synctest.Sleep(time.Second)
+		n.Cluster.CutClients(n.Cluster.Nodes()...)
+		synctest.Sleep(7 * time.Second)
+		n.Cluster.Heal()
+		synctest.Sleep(5 * time.Second)
+		in.say(rollout.Current, rev)
+		began := time.Now()
+		if text, _ := r.Out.ReadString(0); <-r.Status != 0 || time.Since(began) > maxPollPause+time.Second {
+			t.Errorf("after %v: %s%s", time.Since(began), text, r.Stderr)
+		}
+	})
+}
+
 // Rollout claims nothing about directories that its key may not read.
 func TestRolloutWithNarrowKey(t *testing.T) {
 	t.Chdir(t.TempDir())
