@@ -235,7 +235,8 @@ func TestNoUndoOfInnocentChange(t *testing.T) {
 	}
 }
 
-// A job that succeeds only with the previous variables has failed.
+// A job that succeeds only with the previous variables has failed, whether it settles or not. A server
+// that has become current since keeps its own status.
 func TestJobThatGoesBackFails(t *testing.T) {
 	f := newFleet(t, allRights)
 	f.start()
@@ -245,4 +246,21 @@ func TestJobThatGoesBackFails(t *testing.T) {
 	clitest.Step{
 		Line: `exec /env -- sh -c 'echo $V; [ $V != bad ] || exit 7'`, Status: 7, Stdout: "bad\n1\n", Stderr: ".*previous variables.*",
 	}.Check(t, program, f.key)
+
+	start := func(name string) *clitest.BackgroundRun {
+		const long = `[ $V != bad ] || exit 7; until [ -e "$0" ]; do sleep 0.05; done`
+		return program.Start(t, f.key, "exec", "/env", "--settle", "2s", "--", "sh", "-c", long, f.path(name))
+	}
+	job, server := start("job"), start("server")
+	f.until("[failed failed failed]", f.states)
+	f.touch("job")
+	if status := f.statusOf(job); status != 7 {
+		t.Errorf("the long job has the status %d", status)
+	}
+	f.advice("undo")
+	f.settle(2)
+	f.touch("server")
+	if status := f.statusOf(server); status != 0 {
+		t.Errorf("the server has the status %d", status)
+	}
 }
