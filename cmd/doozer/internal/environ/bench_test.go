@@ -105,8 +105,7 @@ func startIdle(b *testing.B, c *testbed.Cluster, n int, dirs func(int) []string)
 		if err != nil {
 			b.Fatal(err)
 		}
-		u := &updater{command: cmd, policy: policy{inMemo: stored.variables}}
-		u.policy.observe(ladder{wanted: stored, phase: settled})
+		u := &updater{command: cmd, policy: policy{program: ladder{wanted: stored, phase: settled}, inMemo: stored.variables}}
 		updaters.Go(func() { u.run(ctx) })
 	}
 	awaitCurrent(b, c, n)

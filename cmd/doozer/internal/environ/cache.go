@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"sync"
 	"time"
@@ -74,7 +75,7 @@ func (c *cache) load(db *client.Client) (variables, error) {
 func (c *cache) store(proved variables) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.isSaved = c.isSaved && proved.equal(c.content)
+	c.isSaved = c.isSaved && maps.Equal(proved, c.content)
 	c.content = proved
 	c.save()
 }

@@ -14,14 +14,15 @@ type ladder struct {
 	rung             rung
 	phase            phase
 
-	checkErr       error   // the failure of --check, for a program that has settled all the same
-	wasRejected    bool    // the wanted settings have failed --check, and not by an exit
-	bothHaveFailed bool    // there was a pause, and the previous settings have not passed since
-	failure        failure // the last one; zero after a recovery
-	failures       int     // counts them
+	checkErr       error    // the failure of --check, for a program that has settled all the same
+	wasRejected    bool     // the wanted settings have failed --check, and not by an exit
+	bothHaveFailed bool     // there was a pause, and the previous settings have not passed since
+	failed         settings // those of the last failure; zero after a recovery
+	reason         string   // of that failure
+	failures       int      // counts the failures
 }
 
-// A rung tells the settings of the latest run.
+// A rung says which settings the latest run has.
 type rung int
 
 const (
@@ -51,17 +52,6 @@ const (
 	crashed                  // it has exited with an error
 	finished                 // it has exited with 0
 )
-
-// failure names settings that have failed, and the reason.
-type failure struct {
-	settings settings
-	reason   string
-}
-
-// concerns reports whether stored are the settings of f, and have not been written again.
-func (f failure) concerns(stored settings) bool {
-	return f.settings.has(stored.variables) && stored.written <= f.settings.rev
-}
 
 // running returns the settings of the latest run.
 func (l ladder) running() settings {
@@ -120,10 +110,7 @@ func (l ladder) endTry(o outcome, cause error) (_ ladder, warning string) {
 	return l, warning
 }
 
-func (l *ladder) fail(reason string) {
-	l.failure = failure{settings: l.wanted, reason: reason}
-	l.failures++
-}
+func (l *ladder) fail(reason string) { l.failed, l.reason, l.failures = l.wanted, reason, l.failures+1 }
 
 // change begins a restart, in the phase settled or pausing. The program no longer counts as settled:
 // an undo would otherwise end the turn, although the restart follows.
@@ -146,6 +133,6 @@ func (l ladder) restart() ladder {
 // heal records that a settled program has passed --check after all. Something else was wrong, so a
 // change that has failed gets another try.
 func (l ladder) heal() (_ ladder, warning string) {
-	l.checkErr, l.failure = nil, failure{}
+	l.checkErr, l.failed = nil, settings{}
 	return l, l.name + " is healthy now"
 }

@@ -34,17 +34,13 @@ type decision struct {
 	endTurn, requestTurn, restart bool
 }
 
-// observe records a new state of the program.
-func (p *policy) observe(latest ladder) {
-	p.program = latest
-	if latest.isHealthy() && !p.proved.has(latest.running().variables) {
-		p.proved = latest.running()
-	}
-}
-
 // decide returns the next policy, and the step that the rule demands. If the turn is held, stored
 // must have been read after it began.
 func (p policy) decide(stored settings, turn turnState) (policy, decision) {
+	running := p.program.running()
+	if p.program.isHealthy() && !p.proved.has(running.variables) {
+		p.proved = running
+	}
 	if p.proved.has(stored.variables) { // no earlier change is left to undo
 		p.proved = stored
 	}
@@ -59,12 +55,12 @@ func (p policy) decide(stored settings, turn turnState) (policy, decision) {
 	}
 	memo := rollout.Memo{Proved: cmp.Or(p.proved.rev, turn.memo.Proved)}
 	if p.hasFailed(stored) {
-		memo.Failed = p.program.failure.settings.rev
+		memo.Failed = p.program.failed.rev
 	}
 	if turn.isHeld && (isCurrent || reason != turn.reason || memo.Failed > turn.memo.Failed) {
 		d.memo = &memo
 	}
-	runsThem := stored.has(p.program.running().variables)
+	runsThem := stored.has(running.variables)
 	switch {
 	case isCurrent && (turn.isHeld || stored.has(p.inMemo)):
 		d.endTurn = true
@@ -77,9 +73,10 @@ func (p policy) decide(stored settings, turn turnState) (policy, decision) {
 	return p, d
 }
 
-// hasFailed reports whether the program has failed with the stored settings.
+// hasFailed reports whether the program has failed with the stored settings, since they were written.
 func (p policy) hasFailed(stored settings) bool {
-	return p.program.failures > p.forgotten && p.program.failure.concerns(stored)
+	failed := p.program.failed
+	return p.program.failures > p.forgotten && failed.has(stored.variables) && stored.written <= failed.rev
 }
 
 // stateWith returns the relation of the program to the stored settings, and the reason of a failure.
@@ -94,9 +91,9 @@ func (p policy) stateWith(stored settings, hasTurn bool) (_ rollout.State, reaso
 	case runsThem && l.checkErr != nil:
 		return rollout.Failed, fmt.Sprintf("%s runs, but is not healthy (%v)", l.name, l.checkErr)
 	case hasFailed && (l.isHealthy() || l.bothHaveFailed):
-		return rollout.Failed, l.failure.reason
+		return rollout.Failed, l.reason
 	case hasFailed && l.checkErr != nil:
-		return rollout.Failed, l.failure.reason + ", and the check fails with its previous variables too"
+		return rollout.Failed, l.reason + ", and the check fails with its previous variables too"
 	case hasFailed, runsThem, hasTurn: // only the run with the previous settings shows what is at fault
 		return rollout.Starting, ""
 	}

@@ -353,7 +353,7 @@ func (w *world) deliver(l *life) bool {
 	if !l.isWaiting || l.isSent {
 		return false
 	}
-	l.policy.observe(l.ladder)
+	l.policy.program = l.ladder
 	l.isSent, l.isWaiting = true, false
 	return true
 }
