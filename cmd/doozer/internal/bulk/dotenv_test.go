@@ -19,6 +19,10 @@ import (
 
 func TestParseEnv(t *testing.T) {
 	for text, want := range map[string]string{
+		"A=^b.*$ # c":                      "^b.*$",
+		`A="5$ each, 6$"`:                  "5$ each, 6$",
+		`A="^(b$|c$)"`:                     "^(b$|c$)",
+		"B=b$\nA=$.${B}B$":                 "$.b$B$",
 		"A=":                               "",
 		"A=1\nA=2":                         "2",
 		"# it's\n\n  export A = b c \t\n":  "b c",
@@ -45,7 +49,7 @@ func TestParseEnv(t *testing.T) {
 func TestParseEnvRefusals(t *testing.T) {
 	for want, lines := range map[string][]string{
 		"line 3: A has a $ that": {
-			"A=x$s3c", "A=$2a$10$s3c", `A="s3c$$x"`, "A=s3c$", "A=s3c${A}", "A=s3c${C}\nC=1", "A=s3c${B:-x}", "A=s3c${", "A=$(s3c)", "A=$Bſ",
+			"A=x$s3c", "A=$2a$10$s3c", `A="s3c$$x"`, "A=s3c$$", `A="s3c$$ x"`, `A=s3c$"x"`, "A=s3c$!", "A=s3c$[1]", "A=s3c${A}", "A=s3c${C}\nC=1", "A=s3c${B:-x}", "A=s3c${", "A=$(s3c)", "A=$Bſ",
 		},
 		"line 3: A has a #":              {"A= # s3c", "A=#s3c", "A=s3c#x", "A=s3c\t# x", "A=http://s3c\t# x"},
 		`line 3: A has a \`:              {`A=C:\s3c`, `A="C:\temp\s3c"`, `A="s3c\"x"`, `A="s3c\\n"`, `A='s3c\'`, `A='s3c\'x'`},
@@ -64,6 +68,65 @@ func TestParseEnvRefusals(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Single quotes alone would give these values another meaning, so the remedy must ask for more.
+func TestEnvRemedyKeepsValue(t *testing.T) {
+	for _, line := range []string{`A="pa\$s"`, `A=pa\ s`, "A=pa$$s", "A=${B:-3000}", "B=1\nA=${B}#s", "A=\"`\\n\""} {
+		if _, err := parseEnv([]byte(line)); err == nil || !strings.Contains(err.Error(), "without escapes or references") {
+			t.Errorf("%s: %v", line, err)
+		}
+	}
+}
+
+// Each $ that apply accepts as text is text for Node.js and a shell too.
+func TestRealReadersOfDollar(t *testing.T) {
+	need.Program(t, "node")
+	t.Chdir(t.TempDir())
+	var text string
+	for c := range rune(127) {
+		line := fmt.Sprintf("V%d=\"a$%cb$\"\n", c, c)
+		if _, err := parseEnv([]byte(line)); err == nil && c != '\r' {
+			text += line
+		}
+	}
+	vars, err := parseEnv([]byte(text))
+	if err != nil || vars["V32"] != "a$ b$" {
+		t.Fatalf("%q, %v", vars, err)
+	}
+	texts{"out.env": text}.save(t, ".")
+	checkReaders(t, vars)
+}
+
+func TestEnvFileLeavesSubdirectories(t *testing.T) {
+	inEmptyDir(t, func(t *testing.T, n *clitest.Node) {
+		texts{"OLD": "1", "web1/A": "7"}.write(t, n, "/env")
+		texts{"a.env": "A=0", "clash.env": "web1=0"}.save(t, ".")
+		clitest.Step{Line: "apply a.env /env --yes", Stdout: `added /env/A\ndeleted /env/OLD\n\d+\n`, Stderr: applied}.On(t, n)
+		clitest.Step{Line: "apply clash.env /env --yes", Status: cli.StatusError, Stdout: ".*", Stderr: ".*web1: is a directory.*"}.On(t, n)
+		texts{"A": "0", "web1/A": "7"}.check(t, n, "/env")
+	})
+}
+
+func TestApplyEnvFromStdin(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		texts{"OLD": "1", "web1/A": "7"}.write(t, n, "/env")
+		for _, row := range []struct {
+			stdin  string
+			status int
+			says   string
+		}{
+			{"", cli.StatusUsage, "standard input has no variables"},
+			{"A=$b", cli.StatusUsage, "standard input: line 1: A has"},
+			{"A=1\n" + strings.Repeat("#", cli.MaxInput), cli.StatusUsage, "the limit of a .env file"},
+			{"\ufeffA=1\r\nB='2'\r\n", cli.StatusDone, "changed 3 files"},
+		} {
+			if inv := n.Do(row.stdin, "apply", "-", "/env", "--yes"); inv.Status != row.status || !strings.Contains(inv.Stderr.String(), row.says) {
+				t.Errorf("%.20q: status %d, stderr %q", row.stdin, inv.Status, &inv.Stderr)
+			}
+		}
+		texts{"A": "1", "B": "2", "web1/A": "7"}.check(t, n, "/env")
+	})
 }
 
 func TestApplyEnvFile(t *testing.T) {
@@ -95,12 +158,14 @@ func TestApplyEnvFile(t *testing.T) {
 
 func TestDumpEnv(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
-		texts{"A": "\ufeff$a\r\n", "B": "it's", "C": ""}.write(t, n, "/env")
+		texts{"A": "\ufeff$a\r\n", "B": "it's", "C": "", ".gitkeep": ""}.write(t, n, "/env")
+		texts{".gitkeep": ""}.write(t, n, "/kept")
+		clitest.Step{Line: "dump --env /kept", Status: cli.StatusNoFile}.On(t, n)
 		clitest.Step{Line: "dump --env /env", Stdout: `A='\$a'\nB="it's"\nC=''\n`}.On(t, n)
 		clitest.Step{Line: "dump --env /none", Status: cli.StatusNoFile}.On(t, n)
 		clitest.Step{Line: "dump --env --follow /env", Status: cli.StatusUsage}.On(t, n)
 		for i, row := range []struct{ name, value string }{
-			{"Z", `s3c'$`}, {"Z", `s3c\`}, {"Z", "s3c\rx"}, {"Z", "s3c\xff"}, {"Z", "s3c\x00"}, {"z.z", "s3c"}, {"z/Z", "s3c"},
+			{"Z", `s3c'$`}, {"Z", `s3c\`}, {"Z", "s3c\rx"}, {"Z", "s3c\xff"}, {"Z", "s3c\x00"}, {"z.z", "s3c"}, {".z", "s3c"}, {"z/Z", "s3c"},
 		} {
 			dir := fmt.Sprint("/bad", i)
 			texts{"A": "1", row.name: row.value}.write(t, n, dir)
@@ -181,7 +246,12 @@ func TestEnvCheckerSeesAllVariables(t *testing.T) {
 func TestRealReadersOfDumpEnv(t *testing.T) {
 	need.Program(t, "node")
 	t.Chdir(t.TempDir())
-	vars := dumpRandomEnv(t, program.StartNode(t))
+	checkReaders(t, dumpRandomEnv(t, program.StartNode(t)))
+}
+
+// checkReaders checks that Node.js and a shell read vars from out.env.
+func checkReaders(t *testing.T, vars map[string]string) {
+	t.Helper()
 	const show = `-p 'JSON.stringify(process.env)'`
 	for _, script := range []string{"node --env-file=out.env " + show, "set -a; . ./out.env; node " + show} {
 		cmd := exec.Command("sh", "-ec", script)
