@@ -22,7 +22,7 @@ type ladder struct {
 	failures       int      // counts the failures
 }
 
-// A rung says which settings the latest run has.
+// A rung names the settings of the latest run.
 type rung int
 
 const (
@@ -31,7 +31,7 @@ const (
 	onWantedAgain // the last resort of a start
 )
 
-// A phase is what the supervisor does with the latest run.
+// A phase names the supervisor's next task with the latest run.
 type phase int
 
 const (
@@ -64,7 +64,7 @@ func (l ladder) running() settings {
 // isHealthy reports whether the program has proved the settings with which it runs.
 func (l ladder) isHealthy() bool { return l.phase == settled && l.checkErr == nil }
 
-// mustPass reports whether a run that fails --check is stopped, because other settings are left to
+// mustPass reports whether a run that fails --check is stopped, because other settings remain to
 // try. Otherwise an unhealthy program is better than none.
 func (l ladder) mustPass() bool {
 	if l.rung == onWanted {

@@ -19,7 +19,7 @@ type policy struct {
 	forgotten int       // the program's failures up to this number no longer count
 }
 
-// turnState is what the policy knows of the instance's turn.
+// turnState describes the instance's turn.
 type turnState struct {
 	isRequested, isHeld bool
 	memo                rollout.Memo // what the lock has

@@ -14,7 +14,7 @@ import (
 
 // TestSearch lets three instances meet good and bad changes, undos, starts, crashes, broken hosts and
 // lost turns, in random order. They have the real policy, ladder and choice of a start. The store, the
-// lock and the programs are models, and each read, write and message is a step of its own.
+// lock and the programs are models, and each read, write and message is a separate step.
 func TestSearch(t *testing.T) {
 	first := need.Seed()
 	seen := map[string]int{}
@@ -35,7 +35,7 @@ func TestSearch(t *testing.T) {
 	}
 }
 
-// A defect is how a value or a host makes the program fail.
+// A defect of a value or a host makes the program fail.
 type defect int
 
 const (
@@ -68,7 +68,7 @@ type world struct {
 	// The judge has these.
 	tried     map[int64][]*life // by the rev of a bad value, those that were restarted for it
 	handovers map[int64]int     // by rev, how often the lock has been lost since
-	unlucky   map[string]bool   // good values that have failed just before a host was mended
+	unlucky   map[string]bool   // good values that have failed just before a host was repaired
 	seen      map[string]int
 	events    [][]any
 	fault     string
@@ -124,7 +124,7 @@ func (w *world) run() {
 		}
 	}
 	for i := range w.hosts {
-		w.mend(i)
+		w.repair(i)
 	}
 	w.rest()
 	if value := valueOf(w.stored()); defectOf(value) != sound || w.unlucky[value] || w.isStuckOnBadValue() {
@@ -140,7 +140,7 @@ func (w *world) run() {
 }
 
 // isStuckOnBadValue reports whether a change has failed at a host that then went back to a bad value.
-// Its check never passes, so only a write tells it that the host was mended.
+// Its check never passes, so only a write makes it try again on the repaired host.
 func (w *world) isStuckOnBadValue() bool {
 	return slices.ContainsFunc(w.lives(), func(l *life) bool {
 		return l.ladder.rung == onPrevious && defectOf(valueOf(l.ladder.previous)) != sound && w.stateOf(l) == rollout.Failed
@@ -204,7 +204,7 @@ func (w *world) disturb() {
 			w.note("host", i, "breaks with defect", w.hosts[i].defect)
 		}
 	case 11:
-		w.mend(i)
+		w.repair(i)
 	}
 }
 
@@ -217,14 +217,14 @@ func (w *world) write(value string) {
 	}
 }
 
-// mend ends the defect of a host. If the last failure there was the first with its value, nobody can
-// tell that the value was innocent.
-func (w *world) mend(i int) {
+// repair ends the defect of a host. If the last failure there was the first with its value, the value
+// looks guilty to any instance.
+func (w *world) repair(i int) {
 	h := &w.hosts[i]
 	if h.defect == sound {
 		return
 	}
-	w.note("host", i, "is mended")
+	w.note("host", i, "is repaired")
 	if n := len(h.failed); n > 0 && (h.life == nil || h.life.ladder.isStart || !slices.Contains(h.failed[:n-1], h.failed[n-1])) {
 		w.unlucky[h.failed[n-1]] = true
 	}
