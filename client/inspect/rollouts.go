@@ -42,7 +42,7 @@ func problemsOfRollout(s rollout.Status) (found []Problem) {
 		}
 		if len(in.Undo) == 0 {
 			p.Title = fmt.Sprintf("The settings in %s have failed at %s", dirs, cmp.Or(in.Host, "an instance"))
-			p.Advice = "Read the log of that instance, and correct the settings."
+			p.Advice = "Read the log of that instance. Then correct the settings, or repair the host or a service that it needs."
 			p.Command = []string{"rollout", in.Dirs[0]}
 		}
 		found = append(found, p)

@@ -22,7 +22,7 @@ func Omitted(ctx context.Context, st Store, dirs []string) ([]string, error) {
 		return nil, err
 	}
 	paths := make([]string, len(dirs))
-	var g errgroup.Group
+	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelReads)
 	for i, dir := range dirs {
 		if !r.mayReadBelow(dir) {
