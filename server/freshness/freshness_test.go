@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"unsafe"
 )
 
 // majority responds to requests after a delay, which a test may change.
@@ -166,4 +167,53 @@ func TestRecentOutage(t *testing.T) {
 		fail(20 * time.Second)
 		serve(time.Second, 20*time.Second)
 	})
+}
+
+// confirmAtOnce returns a Tracker whose clock shows *now, and a function that gives it a confirmation.
+func confirmAtOnce(now *time.Time) (*Tracker, func()) {
+	fresh := New(Config{ReadIndex: func(_ time.Time, done func(error)) { done(nil) }, Now: func() time.Time { return *now }})
+	confirm := func() { fresh.ReadIndex(*now, func(error) {}) }
+	confirm()
+	return fresh, confirm
+}
+
+// The stalls of a node add up only for a while, and a long outage among them counts in full.
+func TestRepeatedStalls(t *testing.T) {
+	now := time.Now()
+	fresh, confirm := confirmAtOnce(&now)
+	stall := func(d time.Duration) time.Duration {
+		for _, step := range []time.Duration{d, time.Second, time.Second} {
+			now = now.Add(step)
+			confirm()
+		}
+		return fresh.RecentOutage()
+	}
+	for i := range 30 {
+		for range 100 + i {
+			stall(3 * time.Second)
+		}
+		if got := fresh.RecentOutage(); got < 3*time.Second || got > maxRecoveryTime {
+			t.Fatalf("short stalls count for %v", got)
+		}
+		stall(time.Hour)
+		if got := stall(3 * time.Second); got < time.Hour {
+			t.Fatalf("an outage of an hour and a stall count for %v", got)
+		}
+	}
+}
+
+func TestSuspendedMachine(t *testing.T) {
+	now := time.Now()
+	fresh, confirm := confirmAtOnce(&now)
+	before := now
+	now = now.Add(time.Hour + time.Second)
+	// The monotonic clock stands still during a suspension. Package time has no way to set it.
+	(*struct{ wall, monotonic int64 })(unsafe.Pointer(&now)).monotonic -= int64(time.Hour)
+	if now.Sub(before) != time.Second {
+		t.Fatal("the layout of time.Time has changed")
+	}
+	confirm()
+	if got := fresh.RecentOutage(); got != time.Hour+time.Second {
+		t.Errorf("the recent outage is %v", got)
+	}
 }
