@@ -137,6 +137,13 @@ func TestStalledNode(t *testing.T) {
 			if took := time.Since(began); took != 20*time.Second {
 				t.Errorf("%d nodes were called dead after %v", nodes, took)
 			}
+
+			// Health checks rely on a quick answer from status.
+			began = time.Now()
+			clitest.Step{Line: "status --timeout 20s", Status: cli.StatusError, Stdout: ".*", Stderr: ".*"}.On(t, n)
+			if took := time.Since(began); took > 2500*time.Millisecond {
+				t.Errorf("the status of %d silent nodes took %v", nodes, took)
+			}
 		})
 	}
 }

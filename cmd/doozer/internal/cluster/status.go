@@ -87,10 +87,11 @@ func (c *command) status(ctx context.Context, db *client.Client, wide bool) erro
 	if warning := c.certificateWarning(); warning != "" {
 		c.Warn(warning + ": renew it")
 	}
-	found, err := c.askNodes(ctx, db)
+	nodes, err := c.askNodes(ctx, db)
 	if err != nil {
 		return err
 	}
+	found := newClusters(nodes)
 	for _, h := range found {
 		h.wide = wide
 	}
@@ -105,8 +106,8 @@ func (c *command) status(ctx context.Context, db *client.Client, wide bool) erro
 	return found.err()
 }
 
-// askNodes returns the health of the clusters that the nodes of db belong to.
-func (c *command) askNodes(ctx context.Context, db *client.Client) (clusters, error) {
+// askNodes returns the status of the nodes of db.
+func (c *command) askNodes(ctx context.Context, db *client.Client) ([]client.NodeStatus, error) {
 	nodes, err := db.Status(ctx)
 	if err != nil {
 		return nil, err
@@ -115,15 +116,7 @@ func (c *command) askNodes(ctx context.Context, db *client.Client) (clusters, er
 	if late && newClusters(nodes).err() != nil {
 		nodes = c.askPatiently(ctx, nodes)
 	}
-	// Without any answer, a stall looks like an outage. So wait for --timeout, as other commands do.
-	isReachable := func(n client.NodeStatus) bool { return n.Reachable }
-	for ctx.Err() == nil && slices.ContainsFunc(nodes, hasTimedOut) && !slices.ContainsFunc(nodes, isReachable) {
-		nodes = c.askPatiently(ctx, nodes)
-		if !slices.ContainsFunc(nodes, isReachable) {
-			_ = sleep.For(ctx, cli.RetryPause) // the loop checks ctx
-		}
-	}
-	return newClusters(nodes), nil
+	return nodes, nil
 }
 
 // certificateWarning returns a warning if the certificate of this client expires soon. No node has one.
