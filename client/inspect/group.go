@@ -57,6 +57,8 @@ type Group struct {
 
 	sync    int             // the group's setting
 	history []failover.Hist // oldest first
+	// isInSwitch means that a switch that an operator has asked for has made progress within switchTime.
+	isInSwitch bool
 }
 
 // WaitingAgent is an agent that has not joined its group, and the reason.
@@ -213,15 +215,21 @@ const (
 func (g *Group) Health() Health {
 	lame := func(n Server) bool {
 		unlinked := !n.Master && n.Link != "up"
-		return !n.Alive || n.Note != "" || unlinked || n.Role == failover.RoleDown
+		return n.Note != "" || unlinked
 	}
 	switch {
 	case g.Trouble() != nil:
 		return Unavailable
-	case g.NoConf, g.Paused, g.syncAtRisk(), g.Missing+len(g.Problems)+len(g.Waiting) > 0, slices.ContainsFunc(g.Nodes, lame):
+	case g.hasLastingFault(), slices.ContainsFunc(g.Nodes, lame):
 		return Degraded
 	}
 	return Healthy
+}
+
+// hasLastingFault reports whether the group has a fault that no switch explains.
+func (g *Group) hasLastingFault() bool {
+	isLost := func(n Server) bool { return !n.Alive || n.Role == failover.RoleDown }
+	return g.NoConf || g.Paused || g.syncAtRisk() || g.Missing+len(g.Problems)+len(g.Waiting) > 0 || slices.ContainsFunc(g.Nodes, isLost)
 }
 
 // isUnchecked reports whether it is unknown if the agents are alive.

@@ -25,7 +25,7 @@ type Run struct {
 	Count int    `json:"count"`
 	// Working is the number of copies that have a live machine, and have not just failed.
 	Working int `json:"working"`
-	// Stopped means that all its machines were stopped on purpose.
+	// Stopped means that it has no live machine, and that the last one to write a slot was stopped on purpose.
 	Stopped bool `json:"stopped,omitempty"`
 	// Faults describes the slots that don't work. It is empty unless the run is a problem.
 	Faults []string `json:"faults,omitempty"`
@@ -155,15 +155,14 @@ func (r *Run) judge(entries []LockEntry, now time.Time) {
 	isStarting := len(entries) > 0 && !slices.ContainsFunc(entries, func(e LockEntry) bool { return now.Sub(e.joined) >= deployTime })
 	var standbys, empty, expected int
 	var faults []string
-	r.Stopped = true
+	var newest RunRow
 	for _, row := range r.Rows {
 		s := &row.file
 		isLive := row.State != runslot.Free && row.State != StateDead
-		isUnused := s.Rev == 0 || s.State == runslot.Stopped
-		if isLive || !isUnused {
-			r.Stopped = false
+		if s.Rev > newest.file.Rev {
+			newest = row
 		}
-		wasJustReleased := (s.State == runslot.Stopped || s.State == runslot.Lost) && now.Sub(s.Since) < deployTime
+		wasJustReleased := (row.isUnused() || s.State == runslot.Lost) && now.Sub(s.Since) < deployTime
 		switch {
 		case row.State == stateStandby:
 			standbys++
@@ -172,7 +171,7 @@ func (r *Run) judge(entries []LockEntry, now time.Time) {
 		case isLive:
 			r.Working++
 		case s.Number == 0 || s.Number > r.Count: // a dead machine of which nothing is owed
-		case wasJustReleased, isUnused && isStarting:
+		case wasJustReleased, row.isUnused() && isStarting:
 			expected++
 		default:
 			empty++
@@ -183,9 +182,17 @@ func (r *Run) judge(entries []LockEntry, now time.Time) {
 			faults = append(faults, fault)
 		}
 	}
+	r.Stopped = newest.isUnused() && !slices.ContainsFunc(entries, func(e LockEntry) bool { return e.State != StateDead })
 	if !r.Stopped && r.Working+expected+min(standbys, empty) < r.Count {
 		r.Faults = faults[:min(len(faults), maxPlaces)]
 	}
+}
+
+// isUnused reports whether a slot has never had a machine, or its last one was stopped. A machine that
+// is stopped while it claims a slot only removes its entry, because it doesn't know that it has the slot.
+func (row *RunRow) isUnused() bool {
+	s := &row.file
+	return s.Rev == 0 || s.State == runslot.Stopped || s.State == runslot.Starting && row.State == runslot.Free
 }
 
 // isFailing reports whether the holder's command has failed, and has not run for provingTime since.

@@ -28,6 +28,7 @@ type fleet struct {
 	*testing.T
 	node     *clitest.Node
 	machines []*machine
+	retry    time.Duration // between the tries of a job
 	// isFixed ends the cause for which the work of the programs fails.
 	isFixed atomic.Bool
 }
@@ -113,7 +114,7 @@ func fails(context.Context) error { return errWorkFailed }
 func (f *fleet) cron(period time.Duration, tries int, w work) *machine {
 	schedule, err := once.Period(period)
 	f.must(err)
-	job := once.Job{Schedule: schedule, Tries: tries, Retry: time.Minute, Run: func(ctx context.Context, _ *once.Attempt) error { return w(ctx) }}
+	job := once.Job{Schedule: schedule, Tries: tries, Retry: f.retry, Run: func(ctx context.Context, _ *once.Attempt) error { return w(ctx) }}
 	return f.start(func(ctx context.Context, m *machine) { once.Run(ctx, m.s, "report", job) })
 }
 
@@ -128,6 +129,23 @@ func (f *fleet) run(slot, count int, command work) *machine {
 			}
 			holdSlot(ctx, g, slot, command)
 		}
+	})
+}
+
+// claimSlot starts a machine that claims the only slot of the run "web", and gets no further.
+func (f *fleet) claimSlot() *machine {
+	return f.start(func(ctx context.Context, m *machine) {
+		g, err := lockqueue.Enter(ctx, m.s, lockqueue.Spec{Name: "web", Mode: runslot.Mode, Limit: 1})
+		if err != nil {
+			f.Error(err)
+			return
+		}
+		file := runslot.File{State: runslot.Starting, Entry: g.Path(), Host: "h"}
+		if _, err := g.Txn(ctx, client.Txn{Do: []client.Op{client.SetOp(runslot.Path("web", 1), file.Encode())}}); err != nil {
+			f.Error(err)
+		}
+		<-ctx.Done()
+		g.Release(context.WithoutCancel(ctx))
 	})
 }
 
@@ -223,4 +241,19 @@ func (f *fleet) redisAgent() *machine {
 	f.node.Write(f.T, p.Node("a"), string(failover.Node{Name: "a", Session: m.s.ID()}.Encode()))
 	f.node.Write(f.T, p.Stat("a"), string(failover.Stat{Role: failover.RoleMaster, Gate: "open", Epoch: epoch}.Encode()))
 	return m
+}
+
+// redisSwitch leaves the group "cache" just after a planned switch from b to a. b has no link to a yet.
+func (f *fleet) redisSwitch() {
+	a := f.redisAgent()
+	b := f.start(func(ctx context.Context, _ *machine) { <-ctx.Done() })
+	p := failover.Paths("cache")
+	register := failover.Register{State: failover.Running, Node: "a", Addr: "a:1", Session: a.s.ID(), Prev: "b", Cause: failover.CauseSwitch}
+	f.node.Write(f.T, p.Register(), string(register.Encode()))
+	f.node.Write(f.T, p.Node("b"), string(failover.Node{Name: "b", Session: b.s.ID()}.Encode()))
+	f.node.Write(f.T, p.Stat("b"), string(failover.Stat{Role: failover.RoleReplica, Link: "down"}.Encode()))
+}
+
+func (f *fleet) redisReplicaIsUp() {
+	f.node.Write(f.T, failover.Paths("cache").Stat("b"), string(failover.Stat{Role: failover.RoleReplica, Link: "up"}.Encode()))
 }

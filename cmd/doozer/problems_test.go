@@ -57,6 +57,16 @@ var incidents = []incident{
 		report: `redis: The Redis group cache needs attention.*redis resume`,
 	},
 	{
+		name: "the old master doesn't follow after a Redis switch", rights: redisRights,
+		cause:  func(f *fleet) { f.redisSwitch(); time.Sleep(10 * time.Second) },
+		report: `redis: The Redis group cache needs attention.*b: its link to the master is not up`, fix: (*fleet).redisReplicaIsUp,
+	},
+	{
+		name: "a Redis group stays paused after a switch", rights: redisRights,
+		cause:  func(f *fleet) { f.redisSwitch(); f.do("redis pause --group cache") },
+		report: `redis: The Redis group cache needs attention.*redis resume`, fix: (*fleet).redisReplicaIsUp,
+	},
+	{
 		name: "a frequent job always fails", rights: jobRights, isQuick: true,
 		cause: func(f *fleet) {
 			f.cron(25*time.Second, 1, f.failsAfter(18*time.Second, lasts(0)))
@@ -155,7 +165,17 @@ var incidents = []incident{
 	{
 		name: "a program starts with an invalid flag", rights: flagRights,
 		cause:  func(f *fleet) { f.setFlag("12", "twelve"); f.useFlag() },
-		report: `flag: Programs reject.*try the one before`, then: clitest.Step{Line: "flag get workers", Stdout: "12\n"},
+		report: `flag: Programs reject.*Take the change back`, then: clitest.Step{Line: "flag get workers", Stdout: "12\n"},
+	},
+	{
+		name: "a program starts with the first value of a flag, which is invalid", rights: flagRights,
+		cause:  func(f *fleet) { f.setFlag("twelve"); f.useFlag() },
+		report: `flag: Programs reject.*Take the change back`, then: clitest.Step{Line: "flag get workers", Status: cli.StatusNoFile},
+	},
+	{
+		name: "a program starts after a mistake in a flag was repeated", rights: flagRights,
+		cause:  func(f *fleet) { f.setFlag("11", "twelve", "12", "twelve", "twelve"); f.useFlag() },
+		report: `flag: Programs reject.*Take the change back`, then: clitest.Step{Line: "flag get workers", Stdout: "12\n"},
 	},
 	{
 		name: "a ring is broken twice", rights: ringRights,
@@ -197,7 +217,7 @@ func (f *fleet) stopChange() {
 
 func withFleet(t *testing.T, rights string, test func(f *fleet)) {
 	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
-		f := &fleet{T: t, node: n}
+		f := &fleet{T: t, node: n, retry: time.Minute}
 		defer f.stopAll()
 		f.do("access add ann --out ann.key " + rights)
 		test(f)
@@ -326,17 +346,22 @@ func TestProblemOfOneDirectory(t *testing.T) {
 	}
 }
 
-// If no program knows a valid value of a flag, the steps don't alternate between invalid ones.
+// If no program knows a valid value of a flag, the steps still lead to one, or to the default.
 func TestStepsForAFlagEnd(t *testing.T) {
 	need.Slow(t)
-	withFleet(t, flagRights, func(f *fleet) {
-		f.setFlag("twelve", "12x")
-		f.useFlag()
-		f.paste(f.problems(), `\$ doozer (.*)`)
-		if report := f.problems(); !strings.Contains(report, "Set a valid value") {
-			f.Errorf("after the first step: %q", report)
-		}
-	})
+	for values, want := range map[string]string{"a b": "", "12 a b": "12\n", "12 a b c": "12\n", "12 a b c d e": ""} {
+		withFleet(t, flagRights, func(f *fleet) {
+			f.setFlag(strings.Fields(values)...)
+			f.useFlag()
+			for range 10 {
+				f.paste(f.problems(), `\$ doozer (.*)`)
+			}
+			f.expectNoProblem()
+			if got := f.node.Do("", "flag", "get", "workers").Stdout.String(); got != want {
+				f.Errorf("after %s, the steps lead to %q, want %q", values, got, want)
+			}
+		})
+	}
 }
 
 // harmlessEvents need no person. Each calls expectNoProblem at its delicate moments.
@@ -378,6 +403,29 @@ var harmlessEvents = map[string]func(f *fleet){
 		f.run(2, 2, fails)
 		f.stopAll()
 	},
+	"a run is stopped after one of its machines has died": func(f *fleet) {
+		first := f.run(1, 2, lastsForever)
+		f.run(2, 2, lastsForever).kill()
+		first.stop()
+		time.Sleep(15 * time.Second)
+	},
+	"a standby of a run is stopped while it claims the slot": func(f *fleet) {
+		f.run(1, 1, lastsForever).stop()
+		f.claimSlot().stop()
+	},
+	"a planned Redis switch": func(f *fleet) {
+		f.redisSwitch()
+		f.expectNoProblem()
+		time.Sleep(time.Second)
+		f.expectNoProblem()
+		f.redisReplicaIsUp()
+	},
+	"a job is stopped, and repeated later": func(f *fleet) { f.repeatJobAfter((*machine).stop) },
+	"a job is killed, and repeated later":  func(f *fleet) { f.repeatJobAfter((*machine).kill) },
+	"a retry comes after the next run was due": func(f *fleet) {
+		f.retry = 75 * time.Second
+		f.cron(5*time.Second, 3, inTurn(fails, lasts(20*time.Second), lasts(0)))
+	},
 	"a stopped run starts again": func(f *fleet) {
 		f.run(1, 2, lastsForever)
 		f.run(2, 2, lastsForever)
@@ -415,6 +463,22 @@ var harmlessEvents = map[string]func(f *fleet){
 		f.do("queue put mail a", "queue put mail b")
 		f.worker(lastsForever).kill()
 	},
+}
+
+// repeatJobAfter interrupts a frequent job, and starts another machine when many runs have been missed.
+func (f *fleet) repeatJobAfter(interrupt func(*machine)) {
+	interrupt(f.cron(5*time.Second, 1, lasts(4*time.Second)))
+	time.Sleep(70 * time.Second)
+	f.cron(5*time.Second, 1, lasts(4*time.Second))
+}
+
+// A key that may read only the records lists a job that has failed.
+func TestFailedJobWithoutItsLock(t *testing.T) {
+	withFleet(t, "--read '/once/*'", func(f *fleet) {
+		f.cron(time.Hour, 1, fails)
+		clitest.Step{Line: "-a ann.key once --list", Stdout: ".* failed .*"}.On(f.T, f.node)
+		clitest.Step{Line: "-a ann.key once --metrics", Stdout: ".*report.*"}.On(f.T, f.node)
+	})
 }
 
 func TestHarmlessEvents(t *testing.T) {
