@@ -379,3 +379,13 @@ func TestEpochChangeDropsTheID(t *testing.T) {
 		}
 	})
 }
+
+// The local clock is no substitute for the store's: it includes outages.
+func TestNowWithoutTheStoresTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rev, now, err := newCluster(t, 1).open(t).Now(t.Context())
+		if rev == 0 || !now.IsZero() || err != nil {
+			t.Errorf("got rev %d at %v, %v", rev, now, err)
+		}
+	})
+}
