@@ -4,6 +4,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"time"
 
 	"github.com/doozer-store/doozer/client/tree"
 )
@@ -41,6 +42,22 @@ func summarizeByAuthor(plan tree.Plan, byPath map[string][]*edit) []*AuthorSumma
 		s.Deleted = slices.Compact(s.Deleted)
 	}
 	return slices.SortedFunc(maps.Values(byAuthor), func(a, b *AuthorSummary) int { return slices.Compare(a.Revs, b.Revs) })
+}
+
+// RevSummary says who has made a rev, when and why. Path is one of its files.
+type RevSummary struct {
+	Rev                   int64
+	Time                  time.Time
+	Path, Author, Message string
+}
+
+func summarizeRevs(edits revEdits) (revs []RevSummary) {
+	for _, rev := range slices.Sorted(maps.Keys(edits)) {
+		path := slices.Min(slices.Collect(maps.Keys(edits[rev])))
+		e := edits[rev][path]
+		revs = append(revs, RevSummary{rev, e.time, path, e.author, e.message})
+	}
+	return revs
 }
 
 // WithoutPort returns an author without its port. A client without a key gets a new one for each
