@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -19,6 +21,7 @@ func (ps *PinnedStore) Rollout(ctx context.Context, dir string) (rollout.Status,
 
 func (ps *PinnedStore) rolloutProblems(ctx context.Context) ([]Problem, error) {
 	s, err := ps.Rollout(ctx, "")
+	ps.instances = s.Instances
 	if err == nil && s.Unchecked > 0 {
 		err = fmt.Errorf("the directories of %s: %w", count(s.Unchecked, "instance"), client.ErrDenied)
 	}
@@ -31,7 +34,7 @@ func problemsOfRollout(s rollout.Status) (found []Problem) {
 		p := Problem{
 			Name: cmp.Or(in.ChangedDir, in.Dirs[0]), Title: fmt.Sprintf("A change of %s has stopped at %s", dirs, cmp.Or(in.Host, "an instance")),
 			Details: []string{fmt.Sprintf("pid %d: %s", in.Pid, in.Reason)}, Undo: in.Undo, Authors: in.Authors, Touch: in.Touch,
-			Advice: "Take the change back.", Command: []string{"undo"},
+			Advice: "Take the change back.", Command: []string{"undo"}, dirs: in.Dirs,
 		}
 		if in.Touch != "" {
 			p.Alternatives = or("If the change is right, fix the cause, and try it again", "touch", in.Touch)
@@ -48,4 +51,44 @@ func problemsOfRollout(s rollout.Status) (found []Problem) {
 		found = append(found, p)
 	}
 	return found
+}
+
+// undoPaths returns the settings that the revs in p.Undo have changed, as far as the caller may read them.
+func (ps *PinnedStore) undoPaths(ctx context.Context, p *Problem) []string {
+	if len(p.Undo) == 0 {
+		return nil
+	}
+	paths := map[string]bool{}
+	for _, dir := range p.dirs {
+		for ev, err := range ps.Log(ctx, dir+"/*", client.From(p.Undo[0]), client.To(slices.Max(p.Undo)), client.NoValues()) {
+			if err == nil {
+				paths[ev.Path] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(paths))
+}
+
+// Progress counts the instances that get their settings from the same directories.
+type Progress struct {
+	Dirs    []string `json:"dirs"`
+	Total   int      `json:"total"`
+	Current int      `json:"current"`
+	Silent  int      `json:"silent"`
+}
+
+// unfinished returns the rollouts in which an instance is not current, and none has failed.
+func unfinished(instances []rollout.Instance) (open []Progress) {
+	byDirs := map[string][]rollout.Instance{}
+	for _, in := range instances {
+		key := strings.Join(in.Dirs, "\x00")
+		byDirs[key] = append(byDirs[key], in)
+	}
+	for _, key := range slices.Sorted(maps.Keys(byDirs)) {
+		s := rollout.Status{Instances: byDirs[key]}
+		if !s.IsComplete() && s.Count(rollout.Failed) == 0 {
+			open = append(open, Progress{s.Instances[0].Dirs, len(s.Instances), s.Count(rollout.Current), s.Count(rollout.Silent)})
+		}
+	}
+	return open
 }

@@ -60,7 +60,7 @@ func TestViewsReadOnlyTheirGlobs(t *testing.T) {
 			if err != nil {
 				s.t.Fatal(err)
 			}
-			ps.View(s.t.Context(), view, subject)
+			ps.View(s.t.Context(), view, inspect.Query{Subject: subject})
 			if reads == 0 {
 				s.t.Errorf("the view %s reads nothing", view)
 			}

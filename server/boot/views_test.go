@@ -377,3 +377,41 @@ func TestTooManyJobs(t *testing.T) {
 		}
 	})
 }
+
+// A filtered view needs no more reads than the whole one.
+func TestCostOfFilter(t *testing.T) {
+	need.Slow(t)
+	var reads atomic.Int32
+	count := func(st inspect.Store) inspect.Store { return recorder{st, func(string) { reads.Add(1) }} }
+	onSite(t, wrapReads(doozertest.Options{}, count), func(s site) {
+		id := strings.Repeat("0", 32)
+		ops := []client.Op{client.SetOp("/session/"+id, []byte(`{"v":1,"ttl_ms":0}`))}
+		for i := range 5000 {
+			ops = append(ops, client.SetOp(fmt.Sprintf("/lock/tenant-%d/e/%s-1", i, id), []byte(`{"v":1}`)))
+		}
+		if _, err := s.db.Txn(s.t.Context(), client.Txn{Do: ops}); err != nil {
+			s.t.Fatal(err)
+		}
+		cost := func(query, want string) int32 {
+			reads.Store(0)
+			_, body := s.get("", "/v1/view?name=locks"+query)
+			if !strings.Contains(body, want) {
+				s.t.Errorf("%q lacks %s: %.300s", query, want, body)
+			}
+			s.t.Logf("%q: %d reads, %d bytes", query, reads.Load(), len(body))
+			return reads.Load()
+		}
+		whole := cost("", `"total":5000,"matched":5000`)
+		for query, want := range map[string]string{
+			"&filter=TENANT":      `"matched":5000`,
+			"&filter=tenant-4":    `"rows":[{"name":"tenant-4",`,
+			"&filter=tenant-4999": `"matched":1,`,
+			"&filter=none":        `"matched":0`,
+			"&page=99":            `"skipped":4800`,
+		} {
+			if n := cost(query, want); n > whole {
+				s.t.Errorf("%q takes %d reads, and the whole view %d", query, n, whole)
+			}
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"math"
 	"net/http"
 	"time"
 )
@@ -12,11 +13,14 @@ type ViewRequest struct {
 	Path string
 	// Rev is a past rev, or 0 for the present.
 	Rev int64
+	// Filter and Page select the rows, as in inspect.Query.
+	Filter string
+	Page   int64
 }
 
 // view serves what the web UI shows of programs.
 func (h *Handler) view(w http.ResponseWriter, r *request) error {
-	req := ViewRequest{Name: r.query.Get("name"), Path: r.query.Get("path"), Rev: r.rev("rev")}
+	req := ViewRequest{Name: r.query.Get("name"), Path: r.query.Get("path"), Rev: r.rev("rev"), Filter: r.query.Get("filter"), Page: r.number("page", math.MaxInt32)}
 	if r.err != nil {
 		return r.err
 	}

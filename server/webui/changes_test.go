@@ -27,6 +27,9 @@ func TestChanges(t *testing.T) {
 		run  func(*team)
 	}{
 		{"changedLines", (*team).changedLines},
+		{"sections", (*team).sections},
+		{"harmlessValues", (*team).harmlessValues},
+		{"undoneAuthors", (*team).undoneAuthors},
 		{"hiddenCards", (*team).hiddenCards},
 		{"undoTwice", (*team).undoTwice},
 		{"undoByVerb", (*team).undoByVerb},
@@ -78,7 +81,7 @@ func (m *team) changedLines() {
 	removed := m.set("/roles", "- name: bob\n  admin: true\n")
 	m.goTo("/")
 	m.expectLines(cardOf(moved), " allow:", "", "   - bob", "+  - mallory", " deny:", "", "   - trudy", "-  - mallory")
-	m.expectLines(cardOf(removed), "-- name: ann", "-  admin: false", " - name: bob")
+	m.expectLines(cardOf(removed), "-- name: ann", "-  admin: false")
 	m.expectLines(cardOf(swapped), " - name: ann", "-  admin: true", "+  admin: false", " - name: bob", "-  admin: false", "+  admin: true")
 	m.shows(cardOf(moved), fmt.Sprint("rev ", moved))
 	m.screenshots("cards")
@@ -90,6 +93,64 @@ func (m *team) changedLines() {
 	m.set("/word", "a: 1\non: true\n")
 	rev := m.set("/word", "a: 1\non: false\n")
 	m.expectTexts(cardOf(rev)+" mark", "false,true")
+}
+
+// sections changes the last line of a section, and a long line beside which another is added.
+func (m *team) sections() {
+	change := func(path, text, from, to string) int64 {
+		m.set(path, text)
+		return m.set(path, strings.Replace(text, from, to, 1))
+	}
+	const yaml = "services:\n  web:\n    a: 1\n    b: 1\n    c: 1\n    d: 1\n    e: 1\n    limits:\n      cpu: 1\n      f: 1\n      memory: 1G\n  db:\n    a: 1\n"
+	start := "hosts=" + strings.Repeat("example.com,", 20)
+	ini := change("/ini", "[prod]\nhost=a\nport=1\ndebug=false\n[staging]\nhost=b\n", "false", "true")
+	nested := change("/yaml", yaml, "1G", "2G")
+	m.goTo("changes")
+	m.expectLines(cardOf(ini), " [prod]", "", " port=1", "-debug=false", "+debug=true")
+	m.expectLines(cardOf(nested), " services:", "   web:", "", "     limits:", "", "       f: 1", "-      memory: 1G", "+      memory: 2G")
+	m.screenshots("sections")
+	long := change("/long", "a=1\n"+start+"old\n", start+"old", "b=1\n"+start+"new")
+	m.expectTexts(cardOf(long)+" mark", "new,old")
+
+	m.goTo("/yaml?tab=edit")
+	m.replaceText(strings.Replace(yaml, "1G", "3G", 1))
+	m.click(".editor button.main", "Save")
+	m.shows("dialog .diff", "services:", "web:", "5 unchanged lines", "limits:")
+}
+
+// harmlessValues has names like those of secrets, and values that can't be any.
+func (m *team) harmlessValues() {
+	flag := m.set("/flag/private-beta", "on")
+	address := m.set("/repo", "https://ghp_hunter2abcd@github.com/a/b")
+	m.set("/once/refresh-tokens", `{"v":1,"due":"2026-01-01T00:00:00Z","host":"h","error":"exit status 1","output":"hunter2"}`)
+	m.set("/service/git/a", `{"v":1,"addr":"https://ghp_hunter2abcd@github.com"}`)
+	m.goTo("/")
+	m.shows(".problem", "exit status 1")
+	m.shows(cardOf(flag)+" ins", "on")
+	m.shows(cardOf(address), "value hidden")
+	for view, row := range map[string]string{
+		"flags": "private-betaon", "/flag": "private-betaon", "jobs": "exit status 1: value hidden", "services": "git 1 instancevalue hidden",
+	} {
+		m.goTo(view)
+		m.shows("#main tr", row)
+		m.expectUnseen("hunter")
+	}
+}
+
+// undoneAuthors undoes two changes, of which the filter hides one.
+func (m *team) undoneAuthors() {
+	m.write("bob", "more room", object{"set": "/pool", "value": "9"})
+	m.write("ann", "move it", object{"set": "/host", "value": "db2"})
+	m.goTo("changes?by=bob")
+	m.click(".change input", "")
+	m.filter("Author", "ann")
+	m.lacks(".change", "more room")
+	m.click(".change input", "")
+	m.click(".selected button", "Undo together")
+	m.shows("dialog .taken p", "bob at", ": more room", "ann at", ": move it")
+	m.screenshots("undo-authors")
+	m.do("navigation.navigate('#nodes')")
+	m.until("!document.querySelector('dialog')")
 }
 
 func (m *team) hiddenCards() {

@@ -14,13 +14,14 @@
 //   - Data: api.js is the client. feed.js has the only watch. tree.js and journal.js keep
 //     directories and transactions up to date with it, and views poll for files that it
 //     doesn't cover. report.js polls for the state of programs, which the node has judged.
+//     rows.js has the filter and the pages of its rows.
 //   - State: place.js keeps the view, the path and the rev in the address.
 //   - Views: overview.js, changes.js, change.js, pane.js, nodes.js, locks.js,
 //     services.js, redis.js and rings.js. In the pane, entries.js lists a directory,
 //     and rollout.js the programs that use it.
 //   - Changes: grouping.js joins the parts of a change, and finds its undo, which claims.js
-//     checks. cards.js draws it, with the lines from summary.js. filter.js and selection.js belong
-//     to the list.
+//     checks. cards.js draws it, with the lines from summary.js and their sections from sections.js.
+//     filter.js and selection.js belong to the list. secrets.js decides which values are hidden.
 //   - Verdicts: members.js judges nodes. attention.js draws the problems, and verdict.js
 //     sums them up. The rules for programs are in client/inspect.
 //   - Frame: side.js, time.js, navigation.js and account.js surround the views.
@@ -31,7 +32,8 @@
 //     confirm.js asks. undo.js has the questions, and busy.js names the files that
 //     change meanwhile. gaps.js names the files that don't go back far enough.
 //     directory.js deletes and exports a directory. Every write has a condition on the
-//     files that it changes. drafts.js keeps unsaved text, and merge.js merges it.
+//     files that it changes. drafts.js keeps unsaved text, unsaved.js leads back to it, and
+//     merge.js merges it.
 //   - Several values: table.js edits a directory, with a row.js for each file, and review.js
 //     saves their drafts in one transaction. rewind.js asks for the time of a restore.
 //

@@ -250,7 +250,7 @@ func (m *team) uncheckedParts() {
 	m.writeGroup("ended", func(*redisGroup) {})
 	m.useRule("redis", "read /redis/**", "/redis")
 	m.goTo("/")
-	m.shows(".verdict", "Not fully checked: rollouts, Redis groups, cron jobs, flags, rings, locks, queues")
+	m.shows(".verdict", "Not fully checked: rollouts, Redis groups, cron jobs, runs, flags, rings, locks, queues")
 	m.goTo("redis")
 	m.shows(".card .tag", "not checked", "master")
 	m.expectTexts("#main .good", "")

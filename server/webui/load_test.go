@@ -33,7 +33,7 @@ func (w *world) proxy(wrap func(node http.Handler) http.Handler) string {
 // script and style sheet, and four requests to the API. The proxy responds to none of
 // the four until all have arrived, and to no other request.
 func (w *world) firstLoad() {
-	const mostBytes = 100_000
+	const mostBytes = 120_000
 	var (
 		mu      sync.Mutex // guards missing and files
 		missing = []string{"/v1/status?", "/v1/list?dir=%2F&", "/v1/log?", "/v1/watch?"}

@@ -128,6 +128,14 @@ func (w *world) summaries() {
 		{"a: 1\nb: 2\n", "b: 2\na: 1\n", "-a: 1| b: 2|+a: 1"},
 		{"a\nb\nc\nd\n", "e\nf\ng\nh\n", "-a|-b||+e|+f|and 4 more changed lines"},
 		{"a\nb\nc\nd\n", "e\n", "-a|-b|-c||+e|and 1 more changed line"},
+		{"[a]\nx=1\ny=1\n[b]\nx=1\n", "[a]\nx=1\ny=2\n[b]\nx=1\n", " [a]| x=1|-y=1|+y=2"},
+		{"[a]\r\n[b] # c\r\n\r\nx=1\r\ny=1\r\n", "[a]\r\n[b] # c\r\n\r\nx=1\r\n", " [b] # c\r|| x=1\r|-y=1\r"},
+		{"a:\n- x\n# c\n- y\n- z\nb:\n- x\n", "a:\n- x\n# c\n- y\nb:\n- x\n", " a:|| - y|-- z"},
+		{"ssh://git@github.com/a", "http://h:80 ann@example.com", "ssh://git@github.com/a → http://h:80 ann@example.com"},
+		{"", "https://ghp_AbCdEf123456@github.com/a/b", "value hidden"},
+		{"", "https://db/x?user=a&pw=Hunt3r", "value hidden"},
+		{"", "postgres://app:Hunt 3r@db/x", "value hidden"},
+		{"", "https://hooks.slack.com/services/T0/B0/abc", "value hidden"},
 		{"web:1@sha256:a", "mailto:ann@example.com", "web:1@sha256:a → mailto:ann@example.com"},
 		{"password: old", "password: new", "value hidden"},
 		{"export DB_PASS=a\nexport N=1", "export DB_PASS=a\nexport N=2", "value hidden"},
@@ -143,7 +151,7 @@ func (w *world) summaries() {
 		{"\x00", "\x00\x01", "1 byte → 2 bytes of binary data"},
 	} {
 		var got string
-		w.call("summary", fmt.Sprintf(`[...m.summaryView(m.summarize(...[%s, %s].map(t => new TextEncoder().encode(t)))).querySelectorAll('div:not(.diff)')]
+		w.call("summary", fmt.Sprintf(`[...m.summaryView(m.summarize('/a', ...[%s, %s].map(t => new TextEncoder().encode(t)))).querySelectorAll('div:not(.diff)')]
 			.map(e => (e.dataset.op ?? '') + e.textContent).join('|')`, quote(c.before), quote(c.after)), &got)
 		if got != c.want {
 			w.t.Errorf("%q to %q: got %q, want %q", c.before, c.after, got, c.want)

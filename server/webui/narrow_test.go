@@ -89,11 +89,11 @@ func (m *team) partlyWritable() {
 	m.goTo(fmt.Sprint("change/", rev))
 	m.click("button", "Undo this")
 	m.shows("dialog", "may have changed files that you can't read")
-	m.click("dialog button", "Undo my part")
+	m.click("dialog button", "Undo it in my files")
 	m.shows("dialog", "/part/mine/a", "only half of a transaction")
 	m.screenshots("undo-forbidden")
 	m.click("dialog button.main", "Undo")
-	m.shows(".toast", "Some of the files are restored")
+	m.shows(".toast", "All files that you may write are restored")
 	m.expectFile("/part/mine/a", "1")
 	m.expectFile("/part/other", "2")
 }

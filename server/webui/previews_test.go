@@ -141,11 +141,11 @@ func (m *team) exceptedFile() {
 		}
 		m.expectRefusal("may have changed files that you can't read")
 		m.screenshots("undo-refused")
-		m.click("dialog button", "Undo my part")
+		m.click("dialog button", "Undo it in my files")
 		m.shows("dialog", "half of a transaction", "/x/a comes back")
 		m.accept()
 		m.until("!document.querySelector('dialog')")
-		m.shows(".toast", "Some of the files are restored")
+		m.shows(".toast", "All files that you may write are restored")
 		m.expectFile("/x/a", "1")
 		m.expectMissing("/x/secret")
 	}
@@ -353,7 +353,7 @@ func (m *team) randomLikeTheVerb() {
 				want = m.takeFiles()
 				m.askUndo(history())
 				if !whole {
-					m.click("dialog button", "Undo my part")
+					m.click("dialog button", "Undo it in my files")
 				}
 			} else {
 				if !m.verb(key, "revert", path.Join(rights.restored, "**"), "--to", fmt.Sprint(history())) {

@@ -123,9 +123,12 @@ func (w *world) verdicts() {
 		{"files.error = { message: 'timeout' }", "Some checks failed"},
 		{"members.push({ id: 2, connected: true, match: 0 })", "Some checks failed"},
 		{"members.push({ id: 2, connected: true, match: 9 })", noProblems + ", good"},
-		{"files.error = { code: 'DENIED' }", noProblems},
-		{"feed.statusError = { code: 'DENIED' }", noProblems},
-		{"files.data.unchecked = [{ kind: 'lock', denied: true }]", noProblems},
+		{"files.error = { code: 'DENIED' }", "Only the nodes were checked"},
+		{"files.error = feed.statusError = { code: 'DENIED' }", "Nothing was checked"},
+		{"files.data.unfinished = { total: 1, rows: [{ silent: 0 }] }", "1 change is under way"},
+		{"files.data.unfinished = { total: 1, rows: [{ silent: 1 }] }", "Not all instances respond"},
+		{"feed.statusError = { code: 'DENIED' }", noProblems + " in what you may read"},
+		{"files.data.unchecked = [{ kind: 'lock', denied: true }]", noProblems + " in what you may read"},
 	} {
 		var got string
 		w.call("verdict", fmt.Sprintf(`import('/page/feed.js').then(({ feed }) => {

@@ -19,11 +19,16 @@ import (
 type response struct {
 	// Revs are the revs of an undo, as arguments of the command.
 	Revs string `json:"revs,omitempty"`
+	// Undone describes those of Revs that the caller can see.
+	Undone []undoneRev `json:"undone,omitempty"`
 	// Message is the reason that the history should record for an undo.
 	Message string   `json:"message,omitempty"`
 	Notes   []string `json:"notes,omitempty"`
 	// Partial reports that the steps may cover only some of the requested files.
 	Partial bool `json:"partial,omitempty"`
+	// OnlyWritable reports that an undo covers all files that the caller may write, and that it is
+	// unknown whether its revs have changed others. The answer would reveal something of hidden files.
+	OnlyWritable bool `json:"only_writable,omitempty"`
 	// Harmless reports that the overwritten changes need no warning. See
 	// undo.OverwrittenChanges.Harmless.
 	Harmless bool     `json:"harmless,omitempty"`
@@ -32,6 +37,15 @@ type response struct {
 	// conditions on the files below it.
 	DirCondition *dirCondition `json:"guard,omitempty"`
 	steps        []step
+}
+
+// undoneRev is undo.RevSummary.
+type undoneRev struct {
+	Rev     int64     `json:"rev"`
+	Time    time.Time `json:"time"`
+	Path    string    `json:"path"`
+	Author  string    `json:"author"`
+	Message string    `json:"message,omitempty"`
 }
 
 // dirCondition is tree.DirCondition.

@@ -117,14 +117,35 @@ func (j *planJob) undo(ctx context.Context) error {
 	}
 	u, err := j.planner.Undo(ctx, j.now, j.Undo, opts)
 	j.out.Revs = u.Revs.String()
+	if refused, ok := errors.AsType[*undo.Refusal](err); ok && refused.Cause == undo.NoneWritable && len(j.Undo) > 1 {
+		return &offerError{refused.Error(), offerMine} // the other revs may be the caller's
+	}
 	if err == nil && j.Path != "" {
 		err = j.planner.NoteDeleted(ctx, j.now, u, j.Path)
 	}
 	if err == nil {
+		j.describeRevs(u)
 		err = j.finish(ctx, u.Result, u.Overwritten, tree.DirCondition{})
 	}
 	j.out.Message = marks.OfUndo(j.out.Revs, j.out.Partial)
+	j.out.OnlyWritable = j.Mine && !j.out.Partial
+	if j.out.OnlyWritable {
+		j.out.Message += ": in all files that I may write"
+	}
 	return err
+}
+
+// describeRevs lists the revs that u takes back, and notes those that it leaves out.
+func (j *planJob) describeRevs(u *undo.Undo) {
+	found := map[int64]bool{}
+	for _, rev := range u.Found {
+		found[rev.Rev] = true
+		j.out.Undone = append(j.out.Undone, undoneRev(rev))
+	}
+	others := slices.DeleteFunc(slices.Clone(u.Revs), func(rev int64) bool { return found[rev] })
+	if j.Mine && len(others) > 0 {
+		j.out.omit((&undo.Refusal{Cause: undo.NoneWritable, Revs: others}).Error())
+	}
 }
 
 func (j *planJob) revert(ctx context.Context) error {
@@ -179,7 +200,6 @@ func (j *planJob) finish(ctx context.Context, r undo.Result, overwritten undo.Ov
 		j.out.Notes = append(j.out.Notes, n.String())
 		j.out.Partial = j.out.Partial || n.Omits()
 	}
-	j.out.Partial = j.out.Partial || j.Mine
 	if len(j.Skip) > 0 {
 		j.out.omit("left out " + undo.SomeAndMore(j.Skip, 3))
 		r.Plan = slices.DeleteFunc(r.Plan, func(step tree.Step) bool { return slices.Contains(j.Skip, step.Path) })

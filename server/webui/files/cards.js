@@ -2,7 +2,6 @@
 
 import { checkClaims } from './claims.js'
 import { h, name, prose } from './dom.js'
-import { spoken } from './etcd.js'
 import { on } from './feed.js'
 import { clock, common, count, roughlyAgo, size, stamp, who } from './format.js'
 import { isUndone, offersRedo } from './grouping.js'
@@ -10,7 +9,8 @@ import { byPeople } from './livestate.js'
 import { must } from './narrow.js'
 import { nameBelow, pathName } from './paths.js'
 import { link, place } from './place.js'
-import { secret, summarize, summaryView } from './summary.js'
+import { isSecret } from './secrets.js'
+import { summarize, summaryView } from './summary.js'
 import { mayWrite } from './rights.js'
 import { askUndo } from './undo.js'
 import { sidesOf } from './versions.js'
@@ -38,16 +38,17 @@ on('store', () => details.clear())
 function detailOf(change, most, redraw) {
   const key = `${change.rev} ${most} ${change.path}`
   if (change.del) return {}
-  if (secret.test(spoken(change.path))) return { summary: 'value hidden' }
-  if (change.len > largest) return { summary: size(change.len) }
+  const unread = isSecret(change.path) ? 'value hidden' : size(change.len)
+  if (change.len > largest) return { summary: unread }
   if (details.has(key)) return must(details.get(key))
   if (details.size > remembered) details.delete(must(details.keys().next().value))
   const detail = { summary: '…' }
   details.set(key, detail)
   sidesOf(change)
     .then(
-      ({ before, after }) => Object.assign(detail, { isNew: !before, summary: summarize(before, after, most) }),
-      () => Object.assign(detail, { failed: true, summary: size(change.len) }),
+      ({ before, after }) =>
+        Object.assign(detail, { isNew: !before, summary: summarize(change.path, before, after, most) }),
+      () => Object.assign(detail, { failed: true, summary: unread }),
     )
     .then(redraw)
   return detail
@@ -154,7 +155,7 @@ export function card(change, { redraw, when = place.at ? clock : roughlyAgo, sel
   const history = link({ path: change.changes[0].path, tab: 'history' })
   return h(
     `article.change${isUndone(change) ? '.undone' : ''}`,
-    { 'data-key': rev },
+    { 'data-key': rev, tabindex: -1 },
     h('div.sender', null, avatar(change.author), undoable && selection && h('label', null, selection.checkbox(rev))),
     h(
       'div.what',

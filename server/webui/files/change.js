@@ -6,7 +6,7 @@ import { checkClaims } from './claims.js'
 import { longList } from './dialogs.js'
 import { diffView } from './diffview.js'
 import { fill, h, patch, prose, soon } from './dom.js'
-import { on } from './feed.js'
+import { feed, on } from './feed.js'
 import { clock, stamp } from './format.js'
 import { changeAt, isUndone } from './grouping.js'
 import { people } from './journal.js'
@@ -65,7 +65,7 @@ export function changeView() {
   const redraw = soon(() => shown && element.isConnected && patch(head, header(shown, redraw)))
   on('rights', redraw)
   people.listeners.add(redraw)
-  on('reset', () => element.isConnected && failed && show())
+  on('reset', () => element.isConnected && (failed || feed.state === 'denied') && show())
   on('store', () => element.isConnected && go({ view: 'overview' }, { replace: true })) // the rev has another meaning now
   return { element, show, moved: (before) => (place.rev !== before.rev || place.at !== before.at) && show() }
 }

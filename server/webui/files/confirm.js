@@ -17,10 +17,12 @@ import { command } from './view.js'
 /**
  * A Question without a message records the plan's message. done gets the rev of the transaction.
  * @typedef {{ title: Child, action: string, message?: string, request: Request,
- *   done: (rev: number, partial: boolean) => void }} Question
+ *   done: (rev: number, plan: Plan) => void }} Question
  */
 
 const half = 'That may undo only half of a transaction.'
+const onlyWritable =
+  'This restores all files that you may write. If the change has others, that is only half of a transaction.'
 
 /** @param {Question} question */
 export const confirm = (question) => void new Confirmation(question).preview()
@@ -53,7 +55,7 @@ class Confirmation {
     const plan = await this.plan()
     this.show(plan)
     const typing = this.reason.contains(document.activeElement)
-    const warns = plan.partial || isRisky(plan)
+    const warns = plan.partial || plan.only_writable || isRisky(plan)
     if (typing && warns) this.body.focus()
     if (!typing && !warns) this.button.focus()
   }
@@ -62,8 +64,10 @@ class Confirmation {
   show(plan) {
     this.shown = plan
     const { partial, mine, skip } = this.request
-    const warning = plan.partial &&
-      plan.steps.length > 0 && ['Only some files will be restored. ', (partial || mine || skip) && half]
+    const omission = plan.partial
+      ? ['Only some files will be restored. ', (partial || mine || skip) && half]
+      : plan.only_writable && onlyWritable
+    const warning = plan.steps.length > 0 && omission
     const content = plan.refusal
       ? this.refusalView(plan.refusal)
       : [warning && h('p.note.past', null, warning), previewOf(plan)]
@@ -79,9 +83,11 @@ class Confirmation {
     const why = h('p.note.bad', null, sentence(text))
     if (!offer) return why
     if (offer === 'command') return [why, command(commandOf(this.request, this.shown))]
-    const label = offer === 'partial' ? 'Show the other files' : `${this.request.undo ? 'Undo' : 'Restore'} my part`
+    const label =
+      offer === 'partial' ? 'Show the other files' : this.request.undo ? 'Undo it in my files' : 'Restore my files'
+    const files = offer === 'partial' ? 'the other files' : 'the files that you may write'
     const accept = h('button', { type: 'button', onclick: () => this.preview({ [offer]: true }) }, label)
-    return [why, h('p.dim.offer', null, 'You can restore the other files. ', half), h('p', null, accept)]
+    return [why, h('p.dim.offer', null, `You can restore ${files}. `, half), h('p', null, accept)]
   }
 
   // stop shows a new plan, and throws why the previous one was not executed.
@@ -104,7 +110,7 @@ class Confirmation {
       this.stop(await this.plan(), error),
     )
     if (place.at) go({ at: 0 })
-    done(rev, Boolean(plan.partial))
+    done(rev, plan)
   }
 }
 

@@ -66,7 +66,14 @@ export function ask({ title, body, action, kind = '', submit }) {
     h('div.buttons', null, cancel, action && h(`button.main${kind}`, null, action)),
   )
   /** @type {HTMLDialogElement} */
-  const dialog = h('dialog', { 'aria-labelledby': 'question', onclose: () => dialog.remove() }, form)
+  const dialog = h('dialog', { 'aria-labelledby': 'question', onclose }, form)
+  /** @type {HTMLElement | null | undefined} */
+  const origin = document.activeElement?.closest('.change, #main')
+  // The button that has opened the dialog may be gone. Tab then continues from its place.
+  function onclose() {
+    dialog.remove()
+    if (document.activeElement === document.body) origin?.focus({ preventScroll: true })
+  }
   /** @param {boolean} busy */
   function setBusy(busy) {
     dialog.ariaBusy = String(busy)
@@ -142,6 +149,14 @@ export const field = (label, props) =>
 // Another store has other files.
 on('store', () => [...document.querySelectorAll('dialog')].find((dialog) => !dialog.matches('.token'))?.close())
 
+// A preview is about the place at which it was opened, and has stored values.
+function closePreview() {
+  const dialog = query('.plan')?.closest('dialog')
+  if (dialog?.ariaBusy !== 'true') dialog?.close()
+}
+addEventListener('popstate', closePreview)
+on('state', () => feed.state === 'denied' && closePreview())
+
 // askPath asks for the path of a new file or, among etcd keys, for a new key. It proposes the
 // selected directory, or the selected file's directory.
 export function askPath() {
@@ -191,7 +206,11 @@ export function askToken() {
   const dialog = ask({
     title: denied ? 'A token is needed' : 'Use another token',
     body: [
-      denied && api.hasToken() && h('p.dim', null, feed.why),
+      denied &&
+        api.hasToken() && [
+          h('p', null, 'Your token is revoked, has expired, or may not read this directory.'),
+          h('p.dim', null, feed.why),
+        ],
       field('Token', { name: 'token', type: 'password', required: true }),
       field('Directory (optional)', { name: 'root', placeholder: 'Found automatically', pattern: '/.*' }),
       h(

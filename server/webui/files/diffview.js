@@ -5,6 +5,7 @@ import { h } from './dom.js'
 import { count } from './format.js'
 import { parse, pretty } from './json.js'
 import { same, textOf } from './bytes.js'
+import { sectionsOf } from './sections.js'
 
 /** @import { Bytes } from '../types/api.js' */
 /** @import { DiffLine } from './diff.js' */
@@ -14,6 +15,8 @@ import { same, textOf } from './bytes.js'
 const context = 3
 const most = 2000 // lines, until the user asks for more
 const around = 200 // characters of a changed line before and after its difference
+const long = 40 // characters of a line whose difference a cut may hide
+const nearby = 10 // lines in each direction, among which the other version of a long line is searched
 
 // diffView compares two values. A missing value counts as empty.
 /** @param {Bytes} [before] @param {Bytes} [after] */
@@ -54,13 +57,16 @@ function readable(a, b) {
   return fits ? trees.map((tree) => (tree ? `${pretty(tree)}\n` : '')) : [a, b]
 }
 
-// folded omits lines that are far from any difference. The rest of a very long comparison
-// gets a button.
+// folded omits lines that are far from any difference, except for those that begin its sections. The
+// rest of a very long comparison gets a button.
 /** @param {DiffLine[]} lines @returns {HTMLElement[]} */
 function folded(lines) {
   const near = new Uint8Array(lines.length)
+  const sections = sectionsOf(lines)
   lines.forEach(({ op }, i) => {
-    if (op !== ' ') near.fill(1, Math.max(0, i - context), i + context + 1)
+    if (op === ' ') return
+    near.fill(1, Math.max(0, i - context), i + context + 1)
+    for (const parent of sections(i)) near[parent] = 1
   })
   const rows = []
   for (let i = 0; i < lines.length;) {
@@ -93,16 +99,38 @@ export function blockEnd(lines, i) {
   return i
 }
 
-// marked finds the differences within the changed lines of a block, if they were replaced one by one.
+// marked finds the differences within the changed lines of a block.
 // The removed lines come first.
 /** @param {DiffLine[]} lines @returns {MarkedLine[]} */
 export function marked(lines) {
   const less = lines.filter((l) => l.op === '-')
   const more = lines.filter((l) => l.op === '+')
-  if (less.length !== more.length) return [...less, ...more]
-  const middles = less.map((l, i) => middleOf(l.text, more[i].text))
-  return [less, more].flatMap((side) => side.map((l, i) => ({ ...l, middle: middles[i] })))
+  const oneByOne = less.length === more.length
+  /** @param {DiffLine[]} side @param {DiffLine[]} other */
+  const mark = (side, other) =>
+    side.map((line, i) => {
+      const opposite = oneByOne ? middleOf(line.text, other[i].text) : undefined
+      const candidates = line.text.length > long ? other.slice(Math.max(0, i - nearby), i + nearby + 1) : []
+      return { ...line, middle: isClose(opposite) ? opposite : (closestOf(line, candidates) ?? opposite) }
+    })
+  return [...mark(less, more), ...mark(more, less)]
 }
+
+/** @param {MarkedLine['middle']} middle */
+const sharedBy = (middle) => (middle ? middle.head + middle.tail : 0)
+
+// isClose reports whether two lines have so much in common that they seem to be versions of one line.
+/** @param {MarkedLine['middle']} middle */
+const isClose = (middle) => sharedBy(middle) > long
+
+// closestOf returns how a line differs from the candidate that is most like it, if one is close.
+/** @param {DiffLine} line @param {DiffLine[]} candidates */
+const closestOf = (line, candidates) =>
+  candidates
+    .map(({ text }) => middleOf(line.text, text))
+    .filter(isClose)
+    .sort((a, b) => sharedBy(b) - sharedBy(a))
+    .at(0)
 
 /** @type {Record<string, string>} */
 const kinds = { '-': 'div.less', '+': 'div.more', ' ': 'div' }

@@ -91,9 +91,11 @@ export function patch(element, ...children) {
   }
   const nodes = nodesOf(children).map((node) => update(unused.get(keyOf(node))?.pop(), node))
   for (const node of [...unused.values()].flat()) node.remove()
+  // A node loses the focus when it is moved, so the others move around it.
+  const focused = nodes.find((node) => node.parentNode === element && node.contains(document.activeElement))
   let next = element.firstChild
   for (const node of nodes) {
-    if (node === next) next = node.nextSibling
+    if (node === next || node === focused) next = node.nextSibling
     else element.insertBefore(node, next)
   }
   return element

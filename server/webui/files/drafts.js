@@ -1,8 +1,8 @@
 // Drafts are the texts that the user has typed and not saved. They outlast their editor, and a
 // reload for another token or directory.
 
-import { base64, bytesOf, bytesOfBase64, textOf } from './bytes.js'
-import { on } from './feed.js'
+import { base64, bytesOf, bytesOfBase64, same, textOf } from './bytes.js'
+import { on, tell } from './feed.js'
 import { below, order } from './format.js'
 import { hasMarkers } from './merge.js'
 
@@ -23,8 +23,24 @@ const decode = (key, value) => (key === 'base' ? bytesOfBase64(value) : value)
 /** @type {(key: string, value: Bytes) => unknown} */
 const encode = (key, value) => (key === 'base' && value ? base64(value) : value)
 
-/** @type {Map<string, Draft>} */
-export const drafts = new Map(JSON.parse(sessionStorage.getItem('doozer.drafts') ?? '[]', decode)) // by path
+/** @extends {Map<string, Draft>} */
+class Drafts extends Map {
+  /** @override @param {string} path @param {Draft} draft */
+  set(path, draft) {
+    super.set(path, draft)
+    tell('drafts')
+    return this
+  }
+
+  /** @override @param {string} path */
+  delete(path) {
+    const existed = super.delete(path)
+    tell('drafts')
+    return existed
+  }
+}
+
+export const drafts = new Drafts(JSON.parse(sessionStorage.getItem('doozer.drafts') ?? '[]', decode)) // by path
 sessionStorage.removeItem('doozer.drafts')
 
 // A draft is not based on any version in another store. With rev 0, a write is
@@ -55,6 +71,11 @@ export function newDraft(file) {
 /** @param {Draft} draft */
 export const valueOf = ({ ends, unended }, text = '') =>
   bytesOf((unended ? text.replace(/\n$/, '') : text).replaceAll('\n', ends))
+
+// isChange reports whether saving a draft would change its file.
+/** @param {Draft} draft */
+export const isChange = (draft) =>
+  Boolean(draft.deleted) || (draft.text !== null && !same(draft.base, valueOf(draft, draft.text)))
 
 // rebase makes a draft a change of another writer's version, which is null if the file is gone.
 // text replaces its own, and may have the markers of a conflict.

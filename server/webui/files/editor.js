@@ -8,7 +8,7 @@ import { authorsSince, conflictView } from './conflict.js'
 import { ask, field, mainButton } from './dialogs.js'
 import { diffView } from './diffview.js'
 import { fill, h, name, patch, query } from './dom.js'
-import { drafts, newDraft, rebase, valueOf } from './drafts.js'
+import { drafts, isChange, newDraft, rebase, valueOf } from './drafts.js'
 import { size, who } from './format.js'
 import { highlight } from './highlight.js'
 import { flawOf } from './json.js'
@@ -18,6 +18,7 @@ import { pathName, pathText } from './paths.js'
 import { go, link, place } from './place.js'
 import { closeToast, toast } from './toast.js'
 import { offerUndo } from './undo.js'
+import { leftOutNote } from './unsaved.js'
 
 /** @import { Bytes, Change, Failure, StoredFile } from '../types/api.js' */
 
@@ -32,8 +33,8 @@ export class Editor {
   constructor(path, file) {
     closeToast() // it could cover the buttons
     this.path = path
-    const kept = drafts.get(path)
-    const draft = (this.draft = kept && !kept.deleted ? kept : newDraft(file))
+    const draft = drafts.get(path) ?? newDraft(file)
+    this.draft = draft
     this.colours = h('pre', { 'aria-hidden': 'true' })
     this.text = h('textarea', {
       'aria-label': `Value of ${pathText(path)}`,
@@ -89,7 +90,7 @@ export class Editor {
         'div.foot',
         null,
         this.message,
-        h('button.quiet', { type: 'button', onclick: () => this.leave() }, 'Cancel'),
+        h('button.quiet', { type: 'button', onclick: () => this.cancel() }, 'Cancel'),
         h('button', { type: 'button', onclick: () => upload.click() }, 'Upload a file'),
         this.button,
       ),
@@ -126,6 +127,24 @@ export class Editor {
     drafts.set(this.path, this.draft)
   }
 
+  hasChange() {
+    return drafts.has(this.path) && isChange(this.draft)
+  }
+
+  cancel() {
+    if (!this.hasChange()) return this.leave()
+    this.dialog = ask({
+      title: ['Discard your change of ', pathName(this.path), '?'],
+      body: null,
+      action: 'Discard',
+      kind: '.danger',
+      submit: () => {
+        this.close() // the pane needs the focus
+        this.leave()
+      },
+    })
+  }
+
   leave() {
     drafts.delete(this.path)
     /** @type {HTMLElement | null} */
@@ -143,14 +162,16 @@ export class Editor {
 
   /**
    * review shows the difference, and writes if the user agrees. A new file that the user
-   * has typed needs a review only if it is broken JSON.
+   * has typed needs a review only if it is broken JSON, or if there are other unsaved changes.
    * @param {Bytes} bytes
    */
   review(bytes, uploaded = false) {
     const { rev, base, text } = this.draft
     const attempt = { bytes, rev, base, text }
     const flaw = flawOf(textOf(bytes) ?? '', this.path)
-    if (!base && !flaw && !uploaded) return void this.write(attempt)
+    const leftOut = leftOutNote([this.path])
+    const needsReview = base || flaw || uploaded || leftOut
+    if (!needsReview) return void this.write(attempt)
     if (this.button.disabled) return
     const values = base ? [base, bytes] : [bytes]
     const binary = values.map(textOf).includes(null)
@@ -158,6 +179,8 @@ export class Editor {
       title: ['Save ', pathName(this.path), '?'],
       body: [
         flaw && h('p.note.bad', null, flaw),
+        leftOut,
+        uploaded && this.hasChange() && h('p.note.past', null, 'The uploaded file replaces what you have typed.'),
         (base || !binary) && diffView(base, bytes),
         binary && h('p.dim', null, values.map((value) => size(value.length)).join(' → '), !base && ' of binary data'),
         field('Reason (optional)', { maxlength: 1000, value: this.message.value, oninput: (e) => this.setReason(e) }),

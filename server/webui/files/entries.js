@@ -4,13 +4,12 @@
 import * as api from './api.js'
 import { textOf } from './bytes.js'
 import { h, icon, name, paced, patch } from './dom.js'
-import { spoken } from './etcd.js'
 import { clock, count, number, order, roughlyAgo, size, stamp, who } from './format.js'
 import { isGlob, matcher } from './glob.js'
 import { must } from './narrow.js'
 import { baseName, pathName } from './paths.js'
 import { link, place } from './place.js'
-import { secret } from './summary.js'
+import { isSecret } from './secrets.js'
 import { version } from './versions.js'
 
 /** @import { Entry, Failure } from '../types/api.js' */
@@ -175,7 +174,7 @@ export function valueView({ path, dir, len, bytes }) {
   const text = textOf(bytes)?.trimEnd()
   if (text === undefined) return remark(`${size(len)} of binary data`)
   if (!text) return remark(`${size(len)} of white space`)
-  if (secret.test(spoken(path)) || secret.test(text)) return remark('value hidden')
+  if (isSecret(path, text)) return remark('value hidden')
   const start = text.split('\n', excerpt.lines).join('\n').slice(0, excerpt.chars)
   return [h('pre', null, start), start.length < text.length && remark(`${size(len)} in all`)]
 }

@@ -6,7 +6,7 @@ import { asFailure } from './narrow.js'
 /** @import { Change, Failure, Status, WatchEvent } from '../types/api.js' */
 
 /** @typedef {'connecting' | 'live' | 'lost' | 'denied'} State */
-/** @typedef {{ change: [Change], store: [], reset: [], state: [], status: [], rights: [], login: [] }} Events */
+/** @typedef {{ change: [Change], store: [], reset: [], state: [], status: [], rights: [], login: [], drafts: [] }} Events */
 
 const pauses = [200, 500, 1000, 2000, 5000] // before a retry, in milliseconds
 
@@ -28,11 +28,11 @@ let store = '' // that fraction
 let missed = false // whether the views may have missed changes
 
 /** @type {{ [K in keyof Events]: ((...args: Events[K]) => void)[] }} */
-const listeners = { change: [], store: [], reset: [], state: [], status: [], rights: [], login: [] }
+const listeners = { change: [], store: [], reset: [], state: [], status: [], rights: [], login: [], drafts: [] }
 
 // on registers fn for an event: a change, another store at this address, a reset
-// after missed changes, a new state, a new status, the user's rights, or the end or renewal
-// of a login. A reset follows each change of the store.
+// after missed changes, a new state, a new status, the user's rights, the end or renewal
+// of a login, or a change of the drafts. A reset follows each change of the store.
 /** @template {keyof Events} K @param {K} kind @param {(...args: Events[K]) => void} fn */
 export const on = (kind, fn) => listeners[kind].push(fn)
 
@@ -79,8 +79,10 @@ export async function follow(glob) {
       say('connecting')
     } catch (thrown) {
       const error = asFailure(thrown)
+      const isRevoked = error.code === 'DENIED' && begun && feed.state !== 'denied'
       missed ||= error.code === 'DENIED'
       say(error.code === 'DENIED' ? 'denied' : failed ? 'lost' : 'connecting', error.message)
+      if (isRevoked) tell('reset') // the reads fail, and the views drop their values
     }
     await new Promise((done) => setTimeout(done, pauses[Math.min(failed, pauses.length - 1)]))
   }

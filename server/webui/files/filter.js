@@ -25,7 +25,9 @@ export function* filtered(changes) {
   /** @param {{ path: string }} change */
   const matches = ({ path }) => fits(spoken(path).toLowerCase())
   for (const change of changes) {
-    const reason = `${change.undo ? `undo rev ${change.undo.revs} ` : ''}${change.reason}`.toLowerCase()
+    const verbs = change.isRedo ? ['undo', 'redo', 'redid'] : ['undo', 'undid'] // as in the history, and on the card
+    const marks = change.undo ? verbs.map((verb) => `${verb} rev ${change.undo?.revs}`) : []
+    const reason = [...marks, change.reason].join(' ').toLowerCase()
     if (!who(change.author).toLowerCase().includes(by) || !reason.includes(why)) continue
     if (!file) yield change
     else if (change.changes.some(matches))

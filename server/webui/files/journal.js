@@ -71,6 +71,7 @@ export class Journal {
     } catch (error) {
       if (run === this.run) {
         this.error = asFailure(error)
+        if (this.error.code === 'DENIED') this.txns = []
         this.ready = true
         this.changed()
       }

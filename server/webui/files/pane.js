@@ -14,7 +14,7 @@ import { below, clock, roughlyAgo, size, stamp, who } from './format.js'
 import { gapNote } from './gaps.js'
 import { isGlob } from './glob.js'
 import { History } from './history.js'
-import { isLive, ofPrograms, viewOf } from './livestate.js'
+import { isLive, ofPrograms, rowOf, viewOf } from './livestate.js'
 import { asFailure } from './narrow.js'
 import { nearKey, nearKeyNote } from './nearkey.js'
 import { crumbs } from './paths.js'
@@ -25,6 +25,7 @@ import { Rollout } from './rollout.js'
 import { TableEditor } from './table.js'
 import { moment } from './time.js'
 import { askBack, askDelete, askRestore } from './undo.js'
+import { editorPlace } from './unsaved.js'
 import { Value } from './value.js'
 
 /** @import { Change, Failure, Gap, StoredFile } from '../types/api.js' */
@@ -130,12 +131,16 @@ export class Pane {
   }
 
   // editorOf returns the kind of editor that the pane shows, or ''. An open one stays, whatever
-  // happens to its files. Drafts get theirs even if the user may not save them.
+  // happens to its files, unless it has only values that the user may no longer read. Drafts get
+  // theirs even if the user may not save them.
   /** @param {Shown} shown */
   editorOf({ path, file, dir, glob, error }) {
     if (place.tab !== 'edit' || place.at || glob) return ''
+    const hasDrafts = drafts.has(path) || draftsBelow(path).length > 0
+    if (error?.code === 'DENIED' && !hasDrafts) return ''
     const open = this.openEditor()
     if (open) return open
+    if (drafts.get(path)?.deleted && !dir) return ''
     if ((!file && draftsBelow(path).length > 0) || (dir && mayEditValues(path))) return 'table'
     return drafts.has(path) || (!dir && !error && mayWrite(path)) ? 'editor' : ''
   }
@@ -191,7 +196,7 @@ export class Pane {
           h(
             'div.buttons',
             null,
-            view && h('a.button', { href: link({ view }) }, `Show in ${titles[view]}`),
+            view && h('a.button', { href: link({ view, filter: rowOf(path) }) }, `Show in ${titles[view]}`),
             keyOf(path) && h('button.quiet', { onclick: () => showText('The file of this key', path) }, 'File path'),
             buttons(shown),
           ),
@@ -200,6 +205,10 @@ export class Pane {
       gapNote(gaps),
       !editing && [
         file && about(file),
+        file &&
+          !place.at &&
+          drafts.get(path)?.deleted &&
+          h('p.note.past', null, 'You have marked this file for deletion. That is not saved yet.'),
         this.rollout.element,
         file && tabs(place.tab === 'history' ? place.tab : '', { '': 'Value', history: 'History' }),
         dir &&
@@ -280,7 +289,7 @@ function buttons({ path, file, dir, gaps }) {
   const unsaved = !place.at && (dir ? draftsBelow(path).length > 0 : drafts.has(path))
   const editButton = h(
     dir ? 'button.edit.whole' : 'button.edit',
-    { title: 'Edit (e)', onclick: () => go({ tab: 'edit' }) },
+    { title: 'Edit (e)', onclick: () => go(editorPlace(path)) },
     unsaved ? 'Continue editing' : dir ? 'Edit values' : 'Edit',
   )
   if (!mayWrite(path, dir)) return [unsaved && editButton, download]

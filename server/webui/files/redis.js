@@ -4,7 +4,7 @@ import { h, icon, name, prose } from './dom.js'
 import { clock, count, roughlyAgo, span, took } from './format.js'
 import { link } from './place.js'
 import { Report } from './report.js'
-import { cardList, heading, view } from './view.js'
+import { cardList, heading, notes, view } from './view.js'
 
 /** @import { Failover, Group, Row } from '../types/views.js' */
 
@@ -22,7 +22,8 @@ export function redisView() {
     const summary = troubled > 0 && `${count(troubled, 'needs', 'need')} attention`
     return [
       part?.total ? heading(count(part.total, 'Redis group'), summary) : heading('Redis groups'),
-      cardList(report, part, card, [
+      notes(report, part),
+      cardList(part, card, [
         'There is no Redis group',
         'An agent next to each Redis server makes sure that there is one master: ',
         'doozer redis agent',

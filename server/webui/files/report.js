@@ -31,13 +31,14 @@ export class Report {
   async open(changed, path) {
     const run = (this.run = {})
     for (let shown = ''; this.run === run;) {
-      const result = await api.view({ name: this.name, path, rev: place.at }).then(
+      const { at: rev, filter, page } = place
+      const result = await api.view({ name: this.name, path, rev, filter, page }).then(
         ({ view, age_ms: age }) => ({ data: view, error: null, age: age > staleFrom && !place.at ? age : 0 }),
         (error) => ({ data: {}, error: asFailure(error), age: 0 }),
       )
       if (this.run !== run) return
       Object.assign(this, result, { ready: true })
-      const state = JSON.stringify([result.data, result.error?.message, result.age > 0])
+      const state = JSON.stringify([result.data, result.error?.message, Math.round(result.age / 1000)])
       if (state !== shown) changed()
       shown = state
       if (place.at && !result.error) return

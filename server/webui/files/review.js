@@ -6,15 +6,17 @@ import { same, textOf } from './bytes.js'
 import { authorsSince, causeOf, choice, comparison } from './conflict.js'
 import { ask, field, longList, mainButton } from './dialogs.js'
 import { diffView } from './diffview.js'
-import { fill, h, query } from './dom.js'
+import { fill, h, name, query } from './dom.js'
 import { drafts, draftsBelow, rebase, valueOf } from './drafts.js'
 import { count } from './format.js'
 import { hasMarkers, mergeValues } from './merge.js'
 import { asFailure, must } from './narrow.js'
 import { nameBelow, pathName } from './paths.js'
 import { mayWrite } from './rights.js'
-import { isSecret, warningOf } from './row.js'
+import { warningOf } from './row.js'
+import { isSecret } from './secrets.js'
 import { offerUndo } from './undo.js'
+import { leftOutNote } from './unsaved.js'
 import { version } from './versions.js'
 
 /** @import { Bytes, Entry, Failure } from '../types/api.js' */
@@ -24,9 +26,11 @@ import { version } from './versions.js'
 
 // A step writes bytes over the version at rev. Without bytes, it deletes that version.
 /** @typedef {{ path: string, draft: Draft, rev: number, bytes?: Bytes }} Step */
-/** @typedef {{ changed: (path: string) => void, edit: (path: string) => void, saved: () => void }} Table */
+// newName is the name of a file that the user has typed into the table, but not added.
+/** @typedef {{ newName: string, changed: (path: string) => void, edit: (path: string) => void, saved: () => void }} Table */
 
 const listed = 50 // changes that the review shows at first
+const newline = 0x0a
 
 export class Review {
   /** @param {string} dir @param {Table} table */
@@ -74,7 +78,13 @@ export class Review {
     const blocks = (step) => this.conflicts.has(step.path) || isUnmerged(step) || !mayWrite(step.path)
     const warned = this.steps.filter((step) => blocks(step) || warningOf(step.path, step.draft, true))
     const rows = longList([...new Set([...warned, ...this.steps])], (step) => this.stepView(step), listed, 'change')
-    fill(this.list, rows || h('p.dim', null, 'There is nothing left to save.'))
+    const { newName } = this.table
+    fill(
+      this.list,
+      leftOutNote(this.steps.map((step) => step.path)),
+      newName && h('p.note.past', null, 'This leaves out ', name(newName), ', which you have not added yet.'),
+      rows || h('p.dim', null, 'There is nothing left to save.'),
+    )
     this.list.scrollTop = 0
     this.button.textContent = `Save ${count(this.steps.length, 'change')}`
     this.button.disabled = !this.steps.length || warned.some(blocks)
@@ -85,7 +95,7 @@ export class Review {
   stepView(step) {
     const { path, draft, bytes } = step
     const conflict = this.conflicts.get(path)
-    const hidden = isSecret(path, [draft.base, bytes, conflict?.theirs?.bytes])
+    const hidden = isSecret(path, draft.base, bytes, conflict?.theirs?.bytes)
     const warning = mayWrite(path) ? warningOf(path, draft, hidden) : 'You may not write this file.'
     const tag = bytes ? !draft.rev && h('span.tag.good', null, 'new') : h('span.tag.bad', null, 'deleted')
     const title = h('h3', null, nameBelow(this.dir, path), ' ', tag)
@@ -96,6 +106,7 @@ export class Review {
       null,
       title,
       warning && h('p.note.bad', null, warning),
+      hidden && hasText && bytes && endNote(draft.base, bytes),
       hasText ? unlessHidden(hidden, () => diffView(draft.base, bytes)) : bytes && h('p.dim', null, 'empty'),
     )
   }
@@ -200,6 +211,15 @@ export class Review {
 
 /** @param {Step} step */
 const isUnmerged = ({ draft }) => Boolean(draft.merging && !draft.deleted && hasMarkers(draft.text ?? ''))
+
+// endNote reports if a hidden value is now empty, or has a final newline. It reveals nothing else.
+/** @param {Bytes | undefined} before @param {Bytes} after */
+function endNote(before, after) {
+  const [had, has] = [before, after].map((bytes) => bytes?.at(-1) === newline)
+  if (!after.length) return h('p.note.past', null, 'The value is now empty.')
+  if (has && !had) return h('p.note.past', null, 'The value now ends with a newline.')
+  return had && h('p.dim', null, `The value ${has ? 'still' : 'no longer'} ends with a newline.`)
+}
 
 // unlessHidden shows content. If it is hidden, it enters the document only when the user asks for it.
 /** @param {boolean} hidden @param {() => Child} content */

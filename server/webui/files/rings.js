@@ -4,7 +4,7 @@ import { h, name, prose } from './dom.js'
 import { ago, count } from './format.js'
 import { link } from './place.js'
 import { Report } from './report.js'
-import { cardList, heading, view } from './view.js'
+import { cardList, heading, notes, view } from './view.js'
 
 /** @import { Member, Ring } from '../types/views.js' */
 
@@ -14,7 +14,8 @@ export function ringsView() {
     const part = report.data.rings
     return [
       heading(part?.total ? count(part.total, 'ring') : 'Rings'),
-      cardList(report, part, card, [
+      notes(report, part),
+      cardList(part, card, [
         'There is no ring',
         'A ring distributes keys over members, in the same way for all programs: ',
         'doozer ring NAME new',
@@ -38,7 +39,12 @@ const card = ({ name: ring, rev, time, error, algo, copies = 1, members = [], si
     h('p.dim.number', null, `epoch ${rev}, changed ${ago(time)}`),
     error ? h('p.note.bad', null, prose(error)) : !size && h('p.dim', null, 'It has no members.'),
     size > 0 && h('table', null, h('tbody', null, members.map(row))),
-    size > members.length && h('p.dim', null, `and ${count(size - members.length, 'more member')}`),
+    size > members.length &&
+      h(
+        'p.dim',
+        null,
+        h('a', { href: link({ filter: ring, page: 0 }) }, `and ${count(size - members.length, 'more member')}`),
+      ),
   )
 
 /** @param {Member} member */

@@ -1,11 +1,11 @@
 // The instances of 'doozer exec' that get the files of a directory, above that directory and its files.
 
-import { problemView, programProblem } from './attention.js'
+import { aboutSilence, problemView, programProblem, progressText } from './attention.js'
 import { h, name, patch, prose } from './dom.js'
 import { on } from './feed.js'
-import { count, number } from './format.js'
+import { onPlace, place } from './place.js'
 import { Report } from './report.js'
-import { notes } from './view.js'
+import { asksForSame, notes } from './view.js'
 
 /** @import { Runner } from '../types/views.js' */
 
@@ -19,6 +19,7 @@ export class Rollout {
     this.path = ''
     this.unfolded = false // the user has asked for the list
     on('rights', () => this.draw())
+    onPlace((before) => this.path === place.path && !asksForSame(before) && this.read())
   }
 
   // follow shows the instances for a path, or none if path is empty.
@@ -29,19 +30,23 @@ export class Rollout {
     this.unfolded = false
     this.report.close()
     this.draw()
-    if (path) this.report.open(() => this.draw(), path)
+    if (path) this.read()
+  }
+
+  read() {
+    this.report.open(() => this.draw(), this.path)
   }
 
   draw() {
     const { rollout, problems, current = 0 } = this.report.data
-    if (!rollout?.total) return void patch(this.element)
+    if (!rollout?.total) return void patch(this.element, rollout?.denied && unseenNote())
     const complete = current === rollout.total
-    const listed = this.unfolded || !complete
+    const listed = this.unfolded || !complete || Boolean(place.filter || place.page)
     const toggle = () => {
       this.unfolded = !this.unfolded
       this.draw()
     }
-    const summary = `${number(current)} of ${count(rollout.total, 'instance')} ${current === 1 ? 'runs' : 'run'} this`
+    const summary = progressText(current, rollout.total)
     patch(
       this.element,
       problems?.rows.map((finding) => problemView(programProblem(finding))),
@@ -52,11 +57,19 @@ export class Rollout {
         complete &&
           h('button.link', { onclick: toggle, 'aria-expanded': String(listed) }, listed ? 'Hide' : 'Show which'),
       ),
+      notes(this.report, listed ? rollout : { ...rollout, total: 0 }),
       listed && h('ul.runners', null, rollout.rows.map(row)),
-      notes(this.report, rollout),
+      rollout.rows.some(({ state }) => state === 'silent') && h('p.dim.progress', null, aboutSilence),
     )
   }
 }
+
+const unseenNote = () =>
+  h(
+    'p.dim.unchecked',
+    null,
+    'This token can’t see whether programs under doozer exec run this. That needs the right to read /session/*.',
+  )
 
 /** @param {Runner} runner */
 const row = ({ program, host, pid, state }) =>

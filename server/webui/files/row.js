@@ -1,11 +1,11 @@
 // A row of the table editor: the name of a file, a field for its value, and a button that deletes it.
 // A row keeps its element, so that its field keeps the text and the cursor.
 
-import { same, textOf } from './bytes.js'
+import { textOf } from './bytes.js'
 import { h, icon, name, patch, query } from './dom.js'
-import { drafts, newDraft, valueOf } from './drafts.js'
+import { drafts, isChange, newDraft } from './drafts.js'
 import { valueView } from './entries.js'
-import { spoken } from './etcd.js'
+import { feed } from './feed.js'
 import { size, who } from './format.js'
 import { flawOf } from './json.js'
 import { isLive } from './livestate.js'
@@ -14,27 +14,17 @@ import { asFailure } from './narrow.js'
 import { nameBelow } from './paths.js'
 import { link } from './place.js'
 import { mayWrite } from './rights.js'
-import { secret } from './summary.js'
+import { isSecret } from './secrets.js'
 import { toast } from './toast.js'
 import { version } from './versions.js'
 
-/** @import { Bytes, Entry } from '../types/api.js' */
+/** @import { Entry } from '../types/api.js' */
 /** @import { Draft } from './drafts.js' */
 
 const tallest = 12 // lines of a field
 
 /** @param {string} text */
 const hasLines = (text) => /\n./s.test(text)
-
-// isSecret reports whether to hide all versions of a file, because one of them may have a secret.
-/** @param {string} path @param {(Bytes | undefined)[]} values */
-export const isSecret = (path, values) =>
-  secret.test(spoken(path)) || values.some((bytes) => bytes && secret.test(textOf(bytes)?.trimEnd() ?? ''))
-
-// isChange reports whether saving a draft would change its file.
-/** @param {Draft} draft */
-export const isChange = (draft) =>
-  Boolean(draft.deleted) || (draft.text !== null && !same(draft.base, valueOf(draft, draft.text)))
 
 // warningOf returns what is wrong with the text of a draft, or ''. An error of JSON quotes the text.
 /** @param {string} path @param {Draft} draft @param {boolean} hidden */
@@ -69,7 +59,7 @@ export class Row {
       autocomplete: 'off',
       wrap: 'off',
       oninput: () => this.type(),
-      onblur: () => this.isStale() && requestAnimationFrame(() => this.show(this.file)),
+      onblur: () => requestAnimationFrame(() => this.left()),
       onkeydown: (e) => this.key(e),
     })
     this.value = h('div.cell') // a new element around the field would take its focus away
@@ -96,6 +86,12 @@ export class Row {
     this.draw()
   }
 
+  // left catches up with the store after the cursor has left the field.
+  left() {
+    if (this.isStale()) this.show(this.file)
+    else if (!this.file && !drafts.has(this.path)) this.table.changed(this.path)
+  }
+
   // use puts a draft into the field. A hidden value without a change leaves the field empty.
   /** @param {Draft} draft */
   use(draft) {
@@ -103,7 +99,7 @@ export class Row {
     const { base } = draft
     const text = draft.text ?? ''
     this.original = (base && textOf(base)?.replaceAll('\r\n', '\n')) ?? ''
-    this.hidden = !this.revealed && isSecret(this.path, [base, valueOf(draft, text)])
+    this.hidden = !this.revealed && isSecret(this.path, base, text)
     this.newline = /[^\n]\n$/.test(text || this.original) ? '\n' : ''
     const withheld = this.hidden && (text === this.original || hasLines(text))
     this.field.value = withheld ? '' : text.slice(0, text.length - this.newline.length)
@@ -220,6 +216,7 @@ export class Row {
     const { path, draft, file } = this
     const warning = warningOf(path, draft, this.hidden)
     const other = file && this.isStale() && [name(who(file.author)), ' has just changed this file.']
-    return [warning && h('p.flaw', null, warning), other && h('p.flaw.other', null, other)]
+    const gone = !file && draft.rev > 0 && !draft.merging && feed.state !== 'denied' && 'Someone has deleted this file.'
+    return [warning && h('p.flaw', null, warning), (other || gone) && h('p.flaw.other', null, other || gone)]
   }
 }

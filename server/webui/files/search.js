@@ -137,6 +137,16 @@ export class Found {
     return names.slice(0, this.found.length).findIndex((name) => name.startsWith(this.text))
   }
 
+  // namedDir returns a directory of the results whose name or path is the text of the search, or ''.
+  // A file of that name has precedence.
+  namedDir() {
+    const suffix = `/${this.text.replace(/^\/|\/$/g, '')}`
+    /** @param {string} path */
+    const isNamed = (path) => path.toLowerCase().endsWith(suffix)
+    if (this.rows().some((row) => isNamed(row.entry.path))) return ''
+    return this.found.flatMap((row) => [...dirsAround(row.entry.path), api.root()]).find(isNamed) ?? ''
+  }
+
   // said returns a summary of the results.
   said() {
     if (this.error) return this.error.message

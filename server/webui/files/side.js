@@ -364,7 +364,7 @@ export class Side {
   }
 
   // keyInSearch handles a key in the search field. Enter chooses the first result,
-  // but prefers a file whose name begins with the text.
+  // but prefers a directory with that name, or a file whose name begins with the text.
   /** @param {KeyboardEvent} e */
   async keyInSearch(e) {
     const first = query('button', this.commands)
@@ -378,6 +378,8 @@ export class Side {
     await this.find(place.find)
     const named = this.found?.named() ?? -1
     if (first && named < 0) return first.click()
+    const dir = this.found?.namedDir()
+    if (dir) return void go({ path: dir })
     this.move(Math.max(named, 0))
     if (this.found) this.pick(this.here)
   }

@@ -6,6 +6,8 @@ import { blockEnd, compare, cut, marked, row } from './diffview.js'
 import { h, prose } from './dom.js'
 import { count, size } from './format.js'
 import { parse } from './json.js'
+import { isSecret } from './secrets.js'
+import { beginsSection, sectionsOf } from './sections.js'
 
 /** @import { Bytes } from '../types/api.js' */
 /** @import { DiffLine } from './diff.js' */
@@ -17,34 +19,12 @@ import { parse } from './json.js'
 
 const longest = 80 // characters of a line
 
-// secret matches the paths, keys and lines whose values should not appear on a shared
-// screen unless the user opens them.
-export const secret = new RegExp(
-  [
-    /secret|passw|passphrase|token|credential|private|authorization|bearer/,
-    /(?<!by|com|proxy_)pass(?![a-z])|pwd|masterauth/,
-    /(api|access)[-_]?key|[-_/.]key\b|\/keys\/|key["']?\s?[:=]|\.pem$/,
-    /:\/\/[^\s/:@]*:[^\s@]+@/, // a URL with a password
-    /(?<!mailto):(?!\/\/)[^\s@"']{1,256}@(?!sha256:)/, // another address, such as ann:pw@tcp(db)
-  ]
-    .map((part) => part.source)
-    .join('|'),
-  'i',
-)
-
-// masked shows text from the file at path, unless that file may have a secret. whole is the value
-// that text is a part of.
-/** @param {string} path @param {unknown} text */
-export const masked = (path, text, whole = text) =>
-  text && (secret.test(path) || secret.test(String(whole)))
-    ? h('span.dim', null, 'value hidden')
-    : prose(text, 'bdi.mono')
-
 // summarize returns about as many changed lines as most, or a sentence. A missing file is undefined.
 // If either value may have a secret, it hides both: only a parser could find where the secret ends.
-/** @param {Bytes} [before] @param {Bytes} [after] @returns {Summary} */
-export function summarize(before, after, most = 4) {
+/** @param {string} path @param {Bytes} [before] @param {Bytes} [after] @returns {Summary} */
+export function summarize(path, before, after, most = 4) {
   if (same(before, after)) return 'written again with the same value'
+  if (isSecret(path, before, after)) return 'value hidden'
   const [a, b] = [before, after].map((bytes) => bytes && textOf(bytes))
   if (a === null || b === null) {
     const sizes = [before, after].flatMap((bytes) => (bytes ? size(bytes.length) : []))
@@ -52,7 +32,6 @@ export function summarize(before, after, most = 4) {
   }
   if (!a && !b) return 'empty'
   const texts = [a, b].filter((text) => text !== undefined)
-  if (texts.some((text) => secret.test(text))) return 'value hidden'
   const sameEnd = new Set(texts.map((text) => text.endsWith('\n'))).size === 1
   if (sameEnd && texts.every((text) => /^.+\n?$/.test(text) && !parse(text)))
     return { before: a?.replace('\n', ''), after: b?.replace('\n', '') }
@@ -60,12 +39,13 @@ export function summarize(before, after, most = 4) {
   return lines ? excerpt(lines, most) : 'the same JSON, with other whitespace'
 }
 
-// excerpt returns the first changed lines. Each block of them gets the lines beside it, and the line
-// under which it is indented.
+// excerpt returns the first changed lines. Each block of them gets its sections, and the lines beside
+// it. The next line is omitted if it begins a section, because the change would seem to be in it.
 /** @param {DiffLine[]} all @param {number} most @returns {Excerpt} */
 function excerpt(all, most) {
   /** @type {Map<number, MarkedLine>} */
   const shown = new Map() // by index
+  const sections = sectionsOf(all)
   let taken = 0
   for (let i = 0; i < all.length && taken < most; i++) {
     if (all[i].op === ' ') continue
@@ -80,9 +60,9 @@ function excerpt(all, most) {
       shown.set(i + j, line)
       taken++
     })
-    const depth = all[i].text.search(/\S/)
-    const parent = all.slice(0, i).findLastIndex(({ text }) => /\S/.test(text.slice(0, Math.max(depth, 0))))
-    for (const j of [parent, i - 1, shown.has(end - 1) ? end : -1]) if (all[j]?.op === ' ') shown.set(j, all[j])
+    const parents = all.slice(i, end).flatMap((_, j) => sections(i + j))
+    const showsNext = shown.has(end - 1) && end < all.length && !beginsSection(all, end)
+    for (const j of [...parents, i - 1, showsNext ? end : -1]) if (all[j]?.op === ' ') shown.set(j, all[j])
     i = end
   }
   const sorted = [...shown].sort(([i], [j]) => i - j)

@@ -5,20 +5,25 @@ import { accessNote } from './account.js'
 import * as api from './api.js'
 import { ask } from './dialogs.js'
 import { h, icon, patch } from './dom.js'
-import { drafts, draftsBelow, newDraft } from './drafts.js'
+import { drafts, draftsBelow, isChange, newDraft } from './drafts.js'
 import { Entries, tableOf, valueView } from './entries.js'
 import { fileOfKey, keyOf } from './etcd.js'
-import { below, common, count, join, order } from './format.js'
+import { below, count, join, order } from './format.js'
 import { isGlob } from './glob.js'
 import { asFailure } from './narrow.js'
-import { baseName, pathName, pathText } from './paths.js'
+import { baseName, pathText } from './paths.js'
 import { go, link, place } from './place.js'
 import { Review } from './review.js'
 import { mayWrite } from './rights.js'
-import { isChange, Row } from './row.js'
+import { Row } from './row.js'
 import { closeToast } from './toast.js'
+import { leftOutNote } from './unsaved.js'
 
 /** @import { Change, Entry } from '../types/api.js' */
+
+// nameKey returns the key under which the tab keeps the name that is typed for a new file in dir.
+/** @param {string} dir */
+const nameKey = (dir) => `doozer.name ${dir}`
 
 export class TableEditor {
   /** @param {string} dir */
@@ -29,13 +34,17 @@ export class TableEditor {
     /** @type {Map<string, Row>} */
     this.rows = new Map() // by path
     this.entries = new Entries(dir, 0, () => this.draw())
+    this.after = '' // identifies the page that rows are from
     this.pager = h('div')
     this.table = tableOf(['Name', 'Value', ''], [])
     this.entries.element.append(this.pager, this.table)
+    /** @type {HTMLInputElement} */
     this.name = h('input', {
       type: 'text',
       placeholder: `Name of a new ${keyIn(dir, 'x') ? 'key' : 'file'}`,
       'aria-label': 'New name',
+      value: sessionStorage.getItem(nameKey(dir)),
+      oninput: () => this.setName(this.name.value),
       required: true,
       spellcheck: 'false',
       autocapitalize: 'off',
@@ -50,6 +59,7 @@ export class TableEditor {
       { onkeydown: (e) => this.key(e) },
       this.entries.element,
       h('form.add', { onsubmit: (e) => this.add(e) }, this.name, h('button', null, icon('plus'), 'Add'), this.refusal),
+      leftOutNote([join(dir, 'x'), ...draftsBelow(dir)]),
       h('div.foot', null, this.notes, this.cancel, this.button),
     )
     this.draw()
@@ -73,12 +83,13 @@ export class TableEditor {
     this.draw()
   }
 
-  // draw shows the selected page. After a failed read, the rows stay as they are.
+  // draw shows the selected page. After a failed read, the rows stay as they are. If the user may
+  // no longer read them, only the drafts stay.
   draw() {
     const { files, error } = this.entries
     const failed = error && error.code !== 'NOENT'
     if (!failed) patch(this.pager, files ? this.entries.pager(files) : h('p.dim', null, 'Reading …'))
-    if (files && !(failed && this.rows.size)) this.drawRows(files)
+    if (files && (!failed || !this.rows.size || error.code === 'DENIED')) this.drawRows(files)
     this.drawFoot()
   }
 
@@ -96,22 +107,31 @@ export class TableEditor {
     const unsaved = draftsBelow(this.dir)
     const listed = files.map((file) => (file.dir ? dirRow(file, unsaved) : rowOf(file.path, file)))
     const others = unsaved.filter((path) => !this.rows.has(path) && this.belongsOnPage(path, files))
-    patch(
-      this.table.tBodies[0],
-      listed,
-      others.map((path) => rowOf(path, null)),
-    )
+    const unlisted = others.map((path) => rowOf(path, null))
+    // The row with the cursor stays, even if its file is deleted or has moved to the next page.
+    const { after, error } = this.entries
+    const mayStay = after === this.after && error?.code !== 'DENIED'
+    const focused = [...before.values()].find((row) => row.field === document.activeElement)
+    if (mayStay && focused && !this.rows.has(focused.path))
+      unlisted.push(rowOf(focused.path, this.isInRange(focused.path, files) ? null : focused.file))
+    this.after = after
+    patch(this.table.tBodies[0], listed, unlisted)
   }
 
   // belongsOnPage reports whether to show a draft whose file the page doesn't list. That holds
   // for a new file, for a merge, and for a file that someone has deleted.
   /** @param {string} path @param {Entry[]} files */
   belongsOnPage(path, files) {
-    const { after, more } = this.entries
     const draft = drafts.get(path)
     if (!draft?.rev || draft.merging) return true
-    const inRange = order(path, after) > 0 && (!more || order(path, files.at(-1)?.path ?? '') < 0)
-    return inRange && !files.some((file) => below(file.path, path))
+    return this.isInRange(path, files) && !files.some((file) => below(file.path, path))
+  }
+
+  // isInRange reports whether the page would list a file at path.
+  /** @param {string} path @param {Entry[]} files */
+  isInRange(path, files) {
+    const { after, more } = this.entries
+    return order(path, after) > 0 && (!more || order(path, files.at(-1)?.path ?? '') < 0)
   }
 
   // changed is called by a row. A keystroke draws no other row.
@@ -124,19 +144,7 @@ export class TableEditor {
   drawFoot() {
     const paths = draftsBelow(this.dir)
     const { error } = this.entries
-    const outside = drafts.size - paths.length
-    const above = outside > 0 && common([join(this.dir, 'x'), ...drafts.keys()])
-    patch(
-      this.notes,
-      accessNote(paths) ?? (error && error.code !== 'NOENT' && h('p.note.bad', null, error.message)),
-      above &&
-        h(
-          'p.note.past',
-          null,
-          `This leaves out ${count(outside, 'unsaved change')} in other directories.`,
-          above !== '/' && [' To save all at once, edit ', editLink(above, pathName(above, true)), '.'],
-        ),
-    )
+    patch(this.notes, accessNote(paths) ?? (error && error.code !== 'NOENT' && h('p.note.bad', null, error.message)))
     this.cancel.textContent = paths.length ? 'Discard' : 'Cancel'
     this.button.textContent = paths.length ? `Review ${count(paths.length, 'change')}` : 'Review'
     this.button.disabled = !paths.length
@@ -145,18 +153,29 @@ export class TableEditor {
   /** @param {Event} e */
   async add(e) {
     e.preventDefault()
-    const name = this.name.value.trim()
+    const typed = this.name.value
+    const name = typed.trim()
     const key = keyIn(this.dir, name)
     const path = key ? fileOfKey(key) : join(this.dir, name)
     try {
       await checkNew(this.dir, path)
-      drafts.set(path, newDraft())
-      this.name.value = ''
+      // What the user has typed since Enter is the beginning of the value.
+      const isContinued = this.name.value.startsWith(typed)
+      drafts.set(path, { ...newDraft(), text: isContinued ? this.name.value.slice(typed.length) : '' })
+      if (isContinued) this.setName('')
       patch(this.refusal)
-      this.edit(path)
+      if (isContinued && !(document.activeElement instanceof HTMLTextAreaElement)) this.edit(path)
+      else this.draw()
     } catch (error) {
       patch(this.refusal, asFailure(error).message)
     }
+  }
+
+  /** @param {string} text */
+  setName(text) {
+    if (this.name.value !== text) this.name.value = text
+    if (text) sessionStorage.setItem(nameKey(this.dir), text)
+    else sessionStorage.removeItem(nameKey(this.dir))
   }
 
   // edit moves the cursor to the field of a draft.
@@ -173,24 +192,26 @@ export class TableEditor {
     this.review()
   }
 
-  // moveOn moves the cursor to the next field, if there is one. Typing then replaces a single line.
+  // moveOn moves the cursor to the next field of one line, if there is one. Typing then replaces that
+  // line. In a longer value, the next Enter would add a line.
   /** @param {HTMLTextAreaElement} field */
   moveOn(field) {
     const fields = [...this.table.querySelectorAll('textarea')]
-    const next = fields[fields.indexOf(field) + 1]
+    const next = fields.slice(fields.indexOf(field) + 1).find(({ rows }) => rows === 1)
     next?.focus()
-    if (next?.rows === 1) next.select()
+    next?.select()
   }
 
   review() {
     if (this.button.disabled || this.reviewed?.dialog.open) return
     this.reviewed = new Review(this.dir, {
+      newName: this.name.value.trim(),
       changed: (path) => {
         this.rows.get(path)?.reset()
         this.draw()
       },
       edit: (path) => this.edit(path),
-      saved: () => (draftsBelow(this.dir).length ? this.draw() : this.leave()),
+      saved: () => (draftsBelow(this.dir).length || this.name.value ? this.draw() : this.leave()),
     })
   }
 
@@ -204,6 +225,7 @@ export class TableEditor {
       kind: '.danger',
       submit: () => {
         for (const path of paths) drafts.delete(path)
+        this.setName('')
         this.leave()
       },
     })
@@ -245,9 +267,11 @@ function keyIn(dir, name) {
 /** @param {string} dir @param {string} path */
 async function checkNew(dir, path) {
   if (isGlob(path)) throw new Error('A name can’t contain * or ?.')
+  if (path.endsWith('/')) throw new Error('A directory is created with its first file. Add the name of that file.')
   if (!below(dir, path) || !mayWrite(path)) throw new Error(`You may not write ${pathText(path)} here.`)
   // Only the node knows all rules for names, and the exceptions of the user's rights.
   const file = await api.read(path, { at: 0 }).catch((error) => {
+    if (error.code === 'ISDIR') throw new Error(`${pathText(path)} is a directory. Add the name of a file.`)
     if (error.code !== 'NOENT') throw error
   })
   if (file || drafts.has(path)) throw new Error(`${pathText(path)} exists already.`)

@@ -1,6 +1,14 @@
 // The values of client/inspect, as far as the page draws them.
 
-export type Part<T> = { rows: T[]; total: number; denied?: boolean; error?: string }
+export type Part<T> = {
+  rows: T[]
+  total: number
+  matched: number
+  skipped: number
+  number: number
+  denied?: boolean
+  error?: string
+}
 export type Place = {
   lock: string
   mode: string
@@ -95,6 +103,8 @@ export type Ring = {
 }
 /** Runner is an instance of 'doozer exec'. */
 export type Runner = { program: string; host: string; pid?: number; state: string }
+/** Progress counts the instances that use the same directories. */
+export type Progress = { dirs: string[]; total: number; current: number; silent: number }
 export type Alternative = { text: string; command?: string[] }
 export type Finding = {
   kind: string
@@ -108,6 +118,7 @@ export type Finding = {
   alternatives?: Alternative[]
   holder?: Place
   undo?: number[]
+  undo_paths?: string[]
   touch?: string
 }
 
@@ -123,5 +134,6 @@ export interface Data {
   flags?: Part<Flag>
   rings?: Part<Ring>
   rollout?: Part<Runner>
+  unfinished?: Part<Progress>
   current?: number
 }
