@@ -51,8 +51,7 @@ func (c *cache) load(db *client.Client) (variables, error) {
 	c.bind(db)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.content = nil
-	c.isSaved = false
+	c.content, c.isSaved = nil, false
 	var saved savedVariables
 	switch err := c.file.Read(&saved); {
 	case errors.Is(err, fs.ErrNotExist):
