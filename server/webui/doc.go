@@ -56,7 +56,7 @@
 // If DOOZER_SCREENSHOTS names a directory, they write screenshots there: dark, light and in phone width.
 // TestPicture then also makes docs/page.png.
 // In the long tier, login_test.go puts nginx and oauth2-proxy in front of the nodes, and
-// firefox_test.go edits in Firefox.
+// firefox_test.go and webkit_test.go edit in Firefox and in WebKit.
 //
 // # Types
 //

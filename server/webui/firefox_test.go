@@ -30,8 +30,10 @@ const (
 	enter     = "\ue007"
 )
 
-// TestFirefox edits and undoes in Firefox, behind the nginx of docs/web-team.md.
-func TestFirefox(t *testing.T) {
+func TestFirefox(t *testing.T) { editIn(t, "firefox", openFirefox) }
+
+// editIn edits and undoes in a browser, behind the nginx of docs/web-team.md.
+func editIn(t *testing.T, name string, open func(*testing.T) *driver) {
 	need.Tier(t, need.Long)
 	cluster := testbed.Start(t, testbed.Options{Binary: programs.Doozerd(t), Keys: true, PublicWeb: true})
 	w := &world{&browser{t: t}, cluster.Client(), startTokenProxy(t, cluster)} // it has no Chromium
@@ -41,7 +43,7 @@ func TestFirefox(t *testing.T) {
 		w.set(path, value)
 	}
 
-	f := openFirefox(t)
+	f := open(t)
 	f.must("WebDriver:Navigate", object{"url": w.url + "#/app"}, nil)
 	f.typeInto("dialog [name=token]", "ann-token"+enter)
 	f.click(".pane button", "Edit values")
@@ -57,7 +59,7 @@ func TestFirefox(t *testing.T) {
 	before["/app/conf"] = "a: 1\r\n\r\nb: 2\r\n"
 	w.set("/app/conf", before["/app/conf"])
 	f.find(rowOf("/app/conf"), "has just changed this file")
-	f.screenshot("firefox")
+	f.screenshot(name)
 	f.click(".table-editor button.main", "Review 5 changes")
 	f.typeInto("dialog input", "release"+enter)
 	f.click("dialog button", "Keep both changes")
@@ -85,7 +87,7 @@ func TestFirefox(t *testing.T) {
 	f.find(".toast", "is saved")
 	w.expectFile("/app/host", "db3")
 	f.until(`location.protocol === 'https:' &&
-		[...new Set(performance.getEntriesByType('resource').filter(e => e.responseStatus).map(e => e.nextHopProtocol))].join() === 'h2'`)
+		[...new Set(performance.getEntriesByType('resource').filter(e => e.responseStatus ?? e.nextHopProtocol).map(e => e.nextHopProtocol))].join() === 'h2'`)
 }
 
 // startTokenProxy runs nginx with the first configuration of the manual, and returns the URL of the page.
@@ -114,7 +116,6 @@ func startTokenProxy(t *testing.T, cluster *testbed.Cluster) string {
 // firefox is a headless Firefox with one tab, controlled by its Marionette protocol. A message is
 // its length, a colon, and a JSON array.
 type firefox struct {
-	t    *testing.T
 	conn net.Conn
 	in   *bufio.Reader
 }
@@ -150,7 +151,7 @@ var firefoxPrefs = object{
 }
 
 // openFirefox starts Firefox, and stops it at the end of the test.
-func openFirefox(t *testing.T) *firefox {
+func openFirefox(t *testing.T) *driver {
 	need.Program(t, "firefox-esr")
 	profile := t.TempDir()
 	var prefs []byte
@@ -177,7 +178,7 @@ func openFirefox(t *testing.T) *firefox {
 		}
 	})
 
-	f := &firefox{t: t}
+	f := new(firefox)
 	poll.Retry(t, "Firefox listens", func() error {
 		port, err := os.ReadFile(filepath.Join(profile, "MarionetteActivePort"))
 		if err == nil {
@@ -190,8 +191,9 @@ func openFirefox(t *testing.T) *firefox {
 	if err := f.receive(new(object)); err != nil { // the greeting
 		t.Fatal(err)
 	}
-	f.must("WebDriver:NewSession", object{"acceptInsecureCerts": true}, nil)
-	return f
+	d := &driver{t, f.command}
+	d.must("WebDriver:NewSession", object{"acceptInsecureCerts": true}, nil)
+	return d
 }
 
 func (f *firefox) receive(message any) error {
@@ -228,7 +230,14 @@ func (f *firefox) command(name string, params object, result any) error {
 	return nil
 }
 
-func (f *firefox) must(name string, params object, result any) {
+// driver controls a browser with the commands of WebDriver, which have their names in Marionette.
+type driver struct {
+	t *testing.T
+	// command sends a command, and stores the value of its response in result.
+	command func(name string, params object, result any) error
+}
+
+func (f *driver) must(name string, params object, result any) {
 	f.t.Helper()
 	if err := f.command(name, params, result); err != nil {
 		f.t.Fatal(err)
@@ -236,18 +245,18 @@ func (f *firefox) must(name string, params object, result any) {
 }
 
 // eval evaluates an expression. It fails if the result is not truthy.
-func (f *firefox) eval(expression string, result any) error {
+func (f *driver) eval(expression string, result any) error {
 	script := fmt.Sprintf("const result = %s; if (!result) throw Error(document.body.innerText); return result", expression)
 	return f.command("WebDriver:ExecuteScript", object{"script": script, "args": []any{}}, result)
 }
 
-func (f *firefox) until(expression string) {
+func (f *driver) until(expression string) {
 	f.t.Helper()
 	poll.Retry(f.t, expression, func() error { return f.eval(expression, nil) })
 }
 
 // with waits until use succeeds with the id of the first element that contains the text.
-func (f *firefox) with(selector, text string, use func(id string) error) {
+func (f *driver) with(selector, text string, use func(id string) error) {
 	f.t.Helper()
 	expression := fmt.Sprintf("[...document.querySelectorAll(%s)].find(e => e.textContent.includes(%s) && !e.disabled)", quote(selector), quote(text))
 	poll.Retry(f.t, expression, func() error {
@@ -260,19 +269,19 @@ func (f *firefox) with(selector, text string, use func(id string) error) {
 }
 
 // find waits for an element that contains the text.
-func (f *firefox) find(selector, text string) {
+func (f *driver) find(selector, text string) {
 	f.t.Helper()
 	f.with(selector, text, func(string) error { return nil })
 }
 
 // click clicks with the pointer.
-func (f *firefox) click(selector, text string) {
+func (f *driver) click(selector, text string) {
 	f.t.Helper()
 	f.with(selector, text, func(id string) error { return f.command("WebDriver:ElementClick", object{"id": id}, nil) })
 }
 
 // typeInto presses keys in a field. Ctrl stays down until the end of its part.
-func (f *firefox) typeInto(selector string, parts ...string) {
+func (f *driver) typeInto(selector string, parts ...string) {
 	f.t.Helper()
 	for _, keys := range parts {
 		f.with(selector, "", func(id string) error {
@@ -282,7 +291,7 @@ func (f *firefox) typeInto(selector string, parts ...string) {
 }
 
 // screenshot writes a screenshot to the directory DOOZER_SCREENSHOTS, if that is set.
-func (f *firefox) screenshot(name string) {
+func (f *driver) screenshot(name string) {
 	f.t.Helper()
 	dir := os.Getenv("DOOZER_SCREENSHOTS")
 	if dir == "" {

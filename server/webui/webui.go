@@ -126,7 +126,7 @@ func load() (map[string]file, error) {
 func compress(content []byte) []byte {
 	var b bytes.Buffer
 	w, _ := gzip.NewWriterLevel(&b, gzip.BestCompression) // the level is valid
-	_, _ = w.Write(content) // writes to a buffer don't fail
+	_, _ = w.Write(content)                               // writes to a buffer don't fail
 	_ = w.Close()
 	return b.Bytes()
 }
