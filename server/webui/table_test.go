@@ -150,6 +150,7 @@ func (s stage) release() {
 	s.clicks = 0
 	typed := 0
 	s.click(".entries a", "env")
+	s.shows(".entries a", "DB_HOST") // until then, the pane has the buttons of /app
 	s.click(".pane button", "Edit values")
 	for path, value := range after {
 		field := s.middleOf(rowOf(path) + " textarea")
