@@ -135,7 +135,7 @@ func workerUses() []use[*world] {
 		}}
 	}
 	return []use[*world]{
-		{name: "queue:Work", quick: true, prepare: putting(2), call: working(0), check: triedOnlyIfRun, waits: true},
+		{name: "queue:Work", prepare: putting(2), call: working(0), check: triedOnlyIfRun, waits: true},
 		{name: "queue:Work on many", prepare: putting(40), call: working(0), check: triedOnlyIfRun, waits: true},
 		{name: "queue:Work idle", prepare: later, call: working(0), check: triedOnlyIfRun, waits: true},
 		{name: "queue:Work one try", quick: true, prepare: withKeeper(), call: working(1), check: buriedOnlyIfRun, waits: true},

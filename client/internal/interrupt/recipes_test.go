@@ -218,10 +218,10 @@ func readerUses() []use[*world] {
 			}
 			return err
 		}},
-		{name: "election:Observe", prepare: leading, waits: true, call: func(ctx context.Context, w *world) error {
+		{name: "election:Observe", quick: true, prepare: leading, waits: true, call: func(ctx context.Context, w *world) error {
 			return twoOf(election.Observe(ctx, w.faulty, "x"))
 		}},
-		{name: "election:ObserveLive", quick: true, prepare: leading, waits: true, call: func(ctx context.Context, w *world) error {
+		{name: "election:ObserveLive", prepare: leading, waits: true, call: func(ctx context.Context, w *world) error {
 			return twoOf(election.ObserveLive(ctx, w.faulty, "x"))
 		}},
 		{name: "registry:Watch", waits: true, prepare: changing(func(w *world) { w.store.Set("/service/x/"+w.other.ID(), otherText) }),
