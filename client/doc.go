@@ -67,7 +67,7 @@
 //   - it makes more than about 8 of them a second;
 //   - one of them is overdue by 0.4 seconds, or must be tried again;
 //   - one has a timeout of 2 seconds or less, or is the heartbeat of a session whose TTL
-//     leaves little time to change nodes (below 9 seconds, or 12 with session.Guarded);
+//     leaves little time to change nodes (below 9 seconds, or 12 under "doozer lock");
 //   - it has the option WithTargetFirst.
 //
 // Local reads, watches and logs stay at the first node or, with WithTargetFirst, go to a

@@ -12,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 )
 
@@ -185,7 +186,7 @@ func (w *waiter) check(ctx context.Context, own *owned.File, files []client.File
 func (w *waiter) awaitSilent(ctx context.Context, t client.Txn, now time.Time) error {
 	for _, op := range t.Do {
 		id := owned.SessionOf(op.Path)
-		silent, err := session.IsSilent(ctx, w.st, id, now)
+		silent, err := liveness.IsSilent(ctx, w.st, id, now)
 		if silent && err == nil {
 			err = owned.Challenge(ctx, w.st, op.Path)
 		}

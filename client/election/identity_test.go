@@ -96,7 +96,7 @@ func TestRunLeadsUnderNewIdentity(t *testing.T) {
 					}
 					return nil
 				}))
-				if took := time.Since(changed); took > p.s.Interval()+p.s.TTL()*12/10+time.Second {
+				if took := time.Since(changed); took > interval(p.s)+p.s.TTL()*12/10+time.Second {
 					p.Errorf("the second term began after %v", took)
 				}
 			})
@@ -126,7 +126,7 @@ func TestLocksUnderNewIdentity(t *testing.T) {
 		p.must(held.Release(p.ctx))
 		_, err = lock.Acquire(p.ctx, p.s, "job/b")
 		p.must(err)
-		if took := time.Since(began); took >= p.s.Interval() {
+		if took := time.Since(began); took >= interval(p.s) {
 			p.Errorf("the calls took %v", took)
 		}
 	})
@@ -155,7 +155,7 @@ func TestDenialIsNoNewIdentity(t *testing.T) {
 			if _, err := election.Campaign(brief, p.s, "job/a", "me"); !errors.Is(err, client.ErrDenied) || brief.Err() != nil {
 				p.Errorf("%s: Campaign = %v, want a denial at once", rights, err)
 			}
-			time.Sleep(p.s.Interval() + time.Second)
+			time.Sleep(interval(p.s) + time.Second)
 			p.allow("old", "lock job/*")
 			time.Sleep(p.s.TTL())
 			if err := l.Check(p.ctx); err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/doozer-store/doozer/client/election"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
@@ -103,7 +104,7 @@ func TestManyLeaders(t *testing.T) {
 		if _, err := db.Txn(t.Context(), deletions); err != nil {
 			t.Fatal(err)
 		}
-		synctest.Sleep(s.Interval())
+		synctest.Sleep(interval(s))
 		for i, l := range all {
 			cause := context.Cause(l.Context())
 			if deleted := i < 300 && i%3 == 0; deleted != errors.Is(cause, session.ErrLost) {
@@ -160,7 +161,7 @@ func TestKeptLeaderLeavesSilentNode(t *testing.T) {
 		}
 		defer s.Close()
 		l := leadAll(t, s, 1)[0]
-		synctest.Sleep(2 * s.Interval()) // its Await is pending
+		synctest.Sleep(2 * interval(s)) // its Await is pending
 		if err := s.Keep(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -176,11 +177,11 @@ func TestKeptLeaderLeavesSilentNode(t *testing.T) {
 				other = n
 			}
 		}
-		synctest.Sleep(2 * s.Interval())
+		synctest.Sleep(2 * interval(s))
 		if _, err := other.Client().Del(t.Context(), l.Path()); err != nil {
 			t.Fatal(err)
 		}
-		synctest.Sleep(s.Interval())
+		synctest.Sleep(interval(s))
 		if l.Valid() {
 			t.Error("the leader has not noticed the deletion")
 		}
@@ -204,7 +205,7 @@ func TestDeletionAtAnyMoment(t *testing.T) {
 				t.Errorf("after %v: a resignation has caused %d Awaits", age, n)
 			}
 			st.Del(all[2].Path())
-			synctest.Sleep(p.Interval())
+			synctest.Sleep(interval(p.Session))
 			if all[2].Valid() || countValid(all) != 2 {
 				t.Errorf("after %v: %d lead, want the two whose entries exist", age, countValid(all))
 			}
@@ -223,7 +224,7 @@ func TestLateLeadersShareRequests(t *testing.T) {
 			synctest.Sleep(7 * time.Second)
 		}
 		before := st.Count().Awaits
-		synctest.Sleep(10 * p.Interval())
+		synctest.Sleep(10 * interval(p.Session))
 		if n := st.Count().Awaits - before; n > 10 {
 			t.Errorf("%d Awaits during 10 heartbeats", n)
 		}
@@ -262,3 +263,6 @@ func TestCampaignAgainAfterOutage(t *testing.T) {
 		}
 	})
 }
+
+// interval returns the time between two heartbeats of s.
+func interval(s *session.Session) time.Duration { return (*liveness.Session)(s).Interval() }

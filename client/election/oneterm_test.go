@@ -48,7 +48,7 @@ func checkOutages(t *testing.T, begin func(*doozertest.Node)) {
 					return nil
 				})
 			})
-			synctest.Sleep(s.Interval() / 10)
+			synctest.Sleep(interval(s) / 10)
 		}
 		for length := time.Duration(0); length <= 3*session.DefaultTTL; length += step {
 			begin(node)

@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/internal/sys/cachefile"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
@@ -91,7 +92,7 @@ type storedText struct {
 // A connection is one span of the session: a period in which other clients know that this program
 // is alive. During it, callers of Await wait until the program has seen their change.
 type connection struct {
-	gen  *session.Generation
+	gen  *liveness.Generation
 	span context.Context
 }
 

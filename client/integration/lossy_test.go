@@ -12,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/timing"
@@ -127,7 +128,7 @@ func TestLeaderHangsDuringUpload(t *testing.T) {
 			db := openAt(t, c, leader)
 			began := time.Now()
 			clock := func() time.Duration { return time.Since(began) }
-			s, err := session.Open(t.Context(), db, session.Guarded(), session.WithClock(clock))
+			s, err := session.Open(t.Context(), db, liveness.Guarded(), liveness.WithClock(clock))
 			if err != nil {
 				t.Fatal(err)
 			}

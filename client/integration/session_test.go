@@ -16,6 +16,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/internal/testutil/need"
@@ -69,7 +70,7 @@ func TestRevsGoBack(t *testing.T) {
 
 				ctx, cancel := context.WithTimeout(t.Context(), session.DefaultTTL)
 				defer cancel()
-				if dead, _ := session.Challenge(ctx, waiter.Store(), owner.ID()); dead {
+				if dead, _ := liveness.Challenge(ctx, waiter.Store(), owner.ID()); dead {
 					t.Error("a live session was ended")
 				}
 			})
@@ -96,12 +97,12 @@ func TestMoveIsNoFailover(t *testing.T) {
 	})
 }
 
-func startGeneration(t *testing.T, db *client.Client, ttl time.Duration) *session.Generation {
+func startGeneration(t *testing.T, db *client.Client, ttl time.Duration) *liveness.Generation {
 	t.Helper()
 	s, err := session.Open(t.Context(), db, session.TTL(ttl), session.Anonymous())
 	succeed(t, err)
 	t.Cleanup(func() { s.Close() })
-	g, err := s.Generation(t.Context())
+	g, err := (*liveness.Session)(s).Generation(t.Context())
 	succeed(t, err)
 	return g
 }
@@ -151,7 +152,7 @@ func TestDeniedDiscard(t *testing.T) {
 		s, err := session.Open(t.Context(), counted, session.Anonymous())
 		succeed(t, err)
 		defer s.Close()
-		g, err := s.Generation(t.Context())
+		g, err := (*liveness.Session)(s).Generation(t.Context())
 		succeed(t, err)
 
 		g.Discard("/old/a", set("/old/a", ""))

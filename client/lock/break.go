@@ -8,6 +8,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 )
 
@@ -67,7 +68,7 @@ func endKeptSession(ctx context.Context, st session.Store, e lockqueue.Entry, t 
 	if err != nil {
 		return err
 	}
-	if r, err := session.ParseRecord(f.Value); err != nil || !r.Kept() {
+	if r, err := liveness.ParseRecord(f.Value); err != nil || !r.Kept() {
 		return ErrNotKept
 	}
 	entry, err := st.Get(ctx, e.Path)

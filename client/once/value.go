@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 )
 
 // Value returns the content of the file at path. If the content is older than
@@ -28,7 +29,7 @@ import (
 // content.
 func Value(ctx context.Context, s *session.Session, path string, maxAge time.Duration,
 	fn func(ctx context.Context) ([]byte, error)) ([]byte, error) {
-	v := &cachedValue{s: s, path: path, maxAge: maxAge, fn: fn}
+	v := &cachedValue{s: (*liveness.Session)(s), path: path, maxAge: maxAge, fn: fn}
 	got, err := v.get(ctx)
 	if err != nil {
 		return got, fmt.Errorf("value %s: %w", path, err)
@@ -38,7 +39,7 @@ func Value(ctx context.Context, s *session.Session, path string, maxAge time.Dur
 
 // cachedValue holds the parameters of one call to Value.
 type cachedValue struct {
-	s      *session.Session
+	s      *liveness.Session
 	path   string
 	maxAge time.Duration
 	fn     func(ctx context.Context) ([]byte, error)
@@ -72,7 +73,7 @@ func (v *cachedValue) get(ctx context.Context) ([]byte, error) {
 		defer v.s.Remember(name, nil)
 		acquire = lock.Try
 	}
-	lk, err := acquire(ctx, v.s, name, lock.Why(v.path))
+	lk, err := acquire(ctx, (*session.Session)(v.s), name, lock.Why(v.path))
 	if errors.Is(err, lock.ErrHeld) {
 		return old.Value, nil
 	}

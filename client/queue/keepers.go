@@ -8,6 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
@@ -35,17 +36,18 @@ type keeper struct {
 
 // useKeeper makes s run a keeper for q, at least until release is called.
 func (q *Queue) useKeeper(s *session.Session) (denied <-chan error, release func()) {
-	ks := s.Value("queue keepers", func() any { return &keeperSet{byQueue: make(map[string]*keeper)} }).(*keeperSet)
+	live := (*liveness.Session)(s)
+	ks := live.Value("queue keepers", func() any { return &keeperSet{byQueue: make(map[string]*keeper)} }).(*keeperSet)
 	ks.mu.Lock()
 	defer ks.mu.Unlock()
 	k := ks.byQueue[q.name]
 	if k == nil {
 		k = &keeper{denied: make(chan error)}
 		ks.byQueue[q.name] = k
-		s.Go(func(ctx context.Context) {
+		live.Go(func(ctx context.Context) {
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
-			s.Go(func(context.Context) { q.runKeeper(ctx, s, k.denied) })
+			live.Go(func(context.Context) { q.runKeeper(ctx, s, k.denied) })
 			ks.awaitIdle(ctx, q, k)
 		})
 	}

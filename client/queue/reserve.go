@@ -13,6 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 )
 
@@ -85,7 +86,7 @@ func (q *Queue) next(ctx context.Context, s *session.Session) (*Job, error) {
 // file of s.
 func untilFull(ctx context.Context, s *session.Session) (_ context.Context, stop func()) {
 	within, cancel := context.WithCancelCause(ctx)
-	full := s.Full()
+	full := (*liveness.Session)(s).Full()
 	detach := context.AfterFunc(full, func() { cancel(context.Cause(full)) })
 	return within, func() { detach(); cancel(nil) }
 }
@@ -104,14 +105,14 @@ func (q *Queue) reserveInFullStore(ctx context.Context, s *session.Session) (*Jo
 	m, waitErr := q.waitReady(waiting)
 	within, stop := untilFull(ctx, s)
 	defer stop()
-	gen, err := s.Generation(within)
+	gen, err := (*liveness.Session)(s).Generation(within)
 	if err != nil && !isFull(within, err) {
 		return nil, err
 	}
 	if waitErr != nil {
 		return nil, waitErr
 	}
-	return q.reserveUnqueued(ctx, owner{s, gen}, m)
+	return q.reserveUnqueued(ctx, owner{(*liveness.Session)(s), gen}, m)
 }
 
 // reserveUnqueued reserves a job for a worker that has not queued.
@@ -139,11 +140,11 @@ func (q *Queue) reserveRandom(ctx context.Context, s *session.Session) (*Job, er
 	if err != nil {
 		return nil, err
 	}
-	gen, err := s.Generation(ctx)
+	gen, err := (*liveness.Session)(s).Generation(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return q.reserveUnqueued(ctx, owner{s, gen}, parse(f))
+	return q.reserveUnqueued(ctx, owner{(*liveness.Session)(s), gen}, parse(f))
 }
 
 // reserveInTurn waits until this worker is the first in the queue of workers and a job
@@ -161,7 +162,7 @@ func (q *Queue) reserveInTurn(ctx context.Context, s *session.Session) (*Job, er
 	if err != nil {
 		return nil, errors.Join(err, context.Cause(within))
 	}
-	gen, err := s.Generation(within)
+	gen, err := (*liveness.Session)(s).Generation(within)
 	if err != nil {
 		return nil, err
 	}
@@ -169,7 +170,7 @@ func (q *Queue) reserveInTurn(ctx context.Context, s *session.Session) (*Job, er
 		return nil, session.ErrLost
 	}
 	// The store rejects the reservation if this worker is no longer in the queue.
-	return q.reserve(within, owner{s, gen}, m, path.Base(grant.Path()), grant.Release)
+	return q.reserve(within, owner{(*liveness.Session)(s), gen}, m, path.Base(grant.Path()), grant.Release)
 }
 
 // reserve changes the state of a ready job to reserved. name has the form

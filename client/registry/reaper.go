@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/doozer-store/doozer/client/internal/owned"
-	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 )
 
 // reaperSet runs one owned.Reaper for each service in which a session has members.
@@ -22,7 +22,7 @@ type reaper struct {
 }
 
 // startReaper removes the dead instances of a service until release is called.
-func startReaper(s *session.Session, name string) (release func()) {
+func startReaper(s *liveness.Session, name string) (release func()) {
 	all := s.Value("registry reapers", func() any { return &reaperSet{byService: map[string]*reaper{}} }).(*reaperSet)
 	all.mu.Lock()
 	defer all.mu.Unlock()

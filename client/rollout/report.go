@@ -9,6 +9,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fileset"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 )
 
 // TTL is the TTL of an instance's session. An instance that is frozen, cut off or dead is listed for
@@ -60,16 +61,16 @@ type note struct {
 }
 
 // Publisher publishes the reports of one instance.
-type Publisher struct{ s *session.Session }
+type Publisher struct{ s *liveness.Session }
 
 // NewPublisher opens the session of an instance. It also ends the sessions of killed instances on
 // this host, which would otherwise be listed as silent.
 func NewPublisher(ctx context.Context, st session.Store, program string) (*Publisher, error) {
-	s, err := session.Open(ctx, st, session.Who(program), session.TTL(TTL))
+	s, err := liveness.Open(ctx, st, session.Who(program), session.TTL(TTL))
 	if err != nil {
 		return nil, err
 	}
-	s.Go(func(ctx context.Context) { _ = session.EndExited(ctx, st) }) // they expire anyway
+	s.Go(func(ctx context.Context) { _ = liveness.EndExited(ctx, st) }) // they expire anyway
 	return &Publisher{s}, nil
 }
 
@@ -80,12 +81,12 @@ func (p *Publisher) Publish(r Report) { p.s.SetNote(note{&r}) }
 func (p *Publisher) Close() error { return p.s.Close() }
 
 // parseReport returns the content of a session's file. The report is nil unless it is a valid one.
-func parseReport(f client.File) (session.Record, *Report) {
-	if !session.MayHaveNote(f.Value) {
-		return session.Record{}, nil
+func parseReport(f client.File) (liveness.Record, *Report) {
+	if !liveness.MayHaveNote(f.Value) {
+		return liveness.Record{}, nil
 	}
 	var n note
-	record, err := session.ParseRecord(f.Value)
+	record, err := liveness.ParseRecord(f.Value)
 	if err != nil || json.Unmarshal(record.Note, &n) != nil || n.Exec == nil || len(n.Exec.Dirs) == 0 {
 		return record, nil
 	}

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/internal/recipe"
-	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 )
 
@@ -76,21 +76,21 @@ func EntryPrefix(name string) string { return lockqueue.Root + "/" + name + "/e/
 
 // Read returns the slots of a run that have a file, in order. A slot whose file can't be parsed has no
 // holder.
-func Read(ctx context.Context, st session.Reader, name string) ([]Slot, error) {
+func Read(ctx context.Context, st liveness.Reader, name string) ([]Slot, error) {
 	slots, err := read(ctx, st, lockqueue.ValuePath(name)+"/*")
 	return slots[name], err
 }
 
 // ReadAll is like Read for the run prefix and those below it, or for all runs if prefix is "". The
 // keys of the result are their names.
-func ReadAll(ctx context.Context, st session.Reader, prefix string) (map[string][]Slot, error) {
+func ReadAll(ctx context.Context, st liveness.Reader, prefix string) (map[string][]Slot, error) {
 	if prefix == "" {
 		return read(ctx, st, lockqueue.ValuePath("**")+"/*")
 	}
 	return read(ctx, st, lockqueue.Root+"/"+prefix+"/**")
 }
 
-func read(ctx context.Context, st session.Reader, glob string) (map[string][]Slot, error) {
+func read(ctx context.Context, st liveness.Reader, glob string) (map[string][]Slot, error) {
 	byName := map[string][]Slot{}
 	for f, err := range st.Walk(ctx, glob) {
 		if err != nil {

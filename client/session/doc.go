@@ -6,9 +6,6 @@
 //	defer s.Close()
 //	lk, err := lock.Acquire(ctx, s, "db/migrate")
 //
-// Most programs need only [Open], its options, [Session.Close] and [ErrLost]. [Generation],
-// [Record] and the functions that wait for other sessions are for writing recipes.
-//
 // # Heartbeats and expiry
 //
 // A session is a file, /session/<id>, that its owner rewrites every third of a TTL.

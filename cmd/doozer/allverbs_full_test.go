@@ -25,6 +25,7 @@ import (
 	"github.com/doozer-store/doozer/client/once"
 	"github.com/doozer-store/doozer/client/queue"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/doozertest"
@@ -204,7 +205,7 @@ func TestFullStore(t *testing.T) {
 			}
 			s.limit("/")
 			s.run("del %s", session.PathOf(worker.ID()))
-			<-worker.Full().Done()
+			<-(*liveness.Session)(worker).Full().Done()
 			emptyQueue(s, worker)
 			s.run("del %s", store.LimitsFile)
 			s.awaitFiles("/lock/queue/mail/keeper/e/*", 1)

@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/redis/policy"
 	"github.com/doozer-store/doozer/redis/promise"
 )
@@ -111,7 +112,7 @@ func (r *registration) update(ctx context.Context, v *failover.View, want failov
 // agent has it.
 func (r *registration) contend(ctx context.Context, old *failover.NodeView) (free bool, err error) {
 	r.log.Warn("another agent is registered under this name; waiting for its session to end", "session", old.Session, "host", old.Host)
-	dead, err := session.Challenge(ctx, r.sessionsOf(old.Name), old.Session)
+	dead, err := liveness.Challenge(ctx, r.sessionsOf(old.Name), old.Session)
 	if err == nil && !dead {
 		return false, r.takenError(&old.Node)
 	}

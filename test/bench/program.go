@@ -14,6 +14,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 )
 
 // programsArg as the first argument makes the process a part of a pool.
@@ -127,7 +128,7 @@ func (ps *programSet) openSession(p *program) error {
 	if err != nil {
 		return err
 	}
-	generation, err := s.Generation(ps.ctx)
+	generation, err := (*liveness.Session)(s).Generation(ps.ctx)
 	if err != nil {
 		return err
 	}

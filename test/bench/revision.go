@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"testing/fstest"
 )
 
 // build builds the programs of the table below dir. It returns their directories by
@@ -80,20 +81,31 @@ func buildRevision(rev, dir string) error {
 			return err
 		}
 	}
-	if err := addGeneration(filepath.Join(src, "client/session/session.go")); err != nil {
+	if err := addGeneration(filepath.Join(src, "client/session")); err != nil {
 		return err
 	}
 	return build(bench, ".", filepath.Join(dir, "bench"), "-mod=mod")
 }
 
-// addGeneration adds the method Session.Generation to a revision's file that calls it Life.
-func addGeneration(file string) error {
-	const alias = "func (s *Session) Generation(ctx context.Context) (*Life, error) { return s.Life(ctx) }\n"
+// addGeneration lets today's source call liveness.Session.Generation in a revision that has the
+// method in package session, which is in dir, and may call it Life.
+func addGeneration(dir string) error {
+	const (
+		pkg    = "package liveness\nimport \"github.com/doozer-store/doozer/client/session\"\ntype Session = session.Session\n"
+		method = "func (s *Session) Generation(ctx context.Context) (*Life, error) { return s.Life(ctx) }\n"
+	)
+	if _, err := os.Stat(filepath.Join(dir, "liveness")); err == nil {
+		return nil
+	}
+	if err := os.CopyFS(dir, fstest.MapFS{"liveness/session.go": {Data: []byte(pkg)}}); err != nil {
+		return err
+	}
+	file := filepath.Join(dir, "session.go")
 	text, err := os.ReadFile(file)
 	if err != nil || !bytes.Contains(text, []byte("func (s *Session) Life(")) {
 		return err
 	}
-	return os.WriteFile(file, append(text, alias...), 0o644)
+	return os.WriteFile(file, append(text, method...), 0o644)
 }
 
 // extract writes the tree of a git revision to dir.

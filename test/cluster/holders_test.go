@@ -13,6 +13,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/drill/testbed"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/programs"
@@ -161,7 +162,7 @@ func (h *holders) events(name string) string {
 // sessions returns the revs of all session files by path.
 func (h *holders) sessions(cl *client.Client) map[string]int64 {
 	revs := map[string]int64{}
-	for f, err := range cl.Walk(within(h.t, testbed.RecoverLimit), session.Dir+"/*") {
+	for f, err := range cl.Walk(within(h.t, testbed.RecoverLimit), liveness.Dir+"/*") {
 		if err != nil {
 			h.t.Fatal(err)
 		}

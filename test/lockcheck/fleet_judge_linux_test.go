@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/sys/bootclock"
 )
 
 // A fleetEvent is a line of a fleet's log. The servers and the test append to the same file, so it
@@ -23,7 +23,7 @@ type fleetEvent struct {
 	// Value is that of the variable V.
 	Value       string `json:",omitzero"`
 	Pid, Parent int    `json:",omitzero"`
-	// At is a time on session.BootTime.
+	// At is a time on bootclock.Now.
 	At time.Duration
 }
 
@@ -50,7 +50,7 @@ func (e fleetEvent) appendTo(path string) error {
 		return err
 	}
 	defer log.Close()
-	e.At = session.BootTime()
+	e.At = bootclock.Now()
 	return json.NewEncoder(log).Encode(e)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -105,7 +106,7 @@ func TestCanaries(t *testing.T) {
 func openWithSlowClock(ctx context.Context, st session.Store, opts ...session.Option) (*session.Session, error) {
 	began := time.Now()
 	clock := func() time.Duration { return time.Since(began) / 2 }
-	return session.Open(ctx, st, append(opts, session.WithClock(clock))...)
+	return session.Open(ctx, st, append(opts, liveness.WithClock(clock))...)
 }
 
 func openWith(wrap func(session.Store) session.Store) opener {

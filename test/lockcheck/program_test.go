@@ -13,6 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client/election"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 )
 
 // retryPause is the time between a failed request and the next.
@@ -95,7 +96,7 @@ func (p *program) runGo(ctx context.Context) {
 	}
 	register := func(id string, _ time.Duration) { p.w.judge.register(id, p) }
 	for pause(ctx, retryPause) {
-		s, err := open(ctx, db, session.TTL(p.ttl), session.Anonymous(), session.OnBeat(register))
+		s, err := open(ctx, db, session.TTL(p.ttl), session.Anonymous(), liveness.OnBeat(register))
 		p.report(ctx, err)
 		if err != nil {
 			continue

@@ -13,6 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 	"github.com/doozer-store/doozer/internal/timing"
@@ -203,7 +204,7 @@ func holding(p promise) func() {
 	clock := func() time.Duration { return time.Since(began) }
 	var locks []*lock.Lock
 	for name, db := range clients {
-		s, err := session.Open(p.ctx, db, session.Guarded(), session.WithClock(clock))
+		s, err := session.Open(p.ctx, db, liveness.Guarded(), liveness.WithClock(clock))
 		p.must(err)
 		p.t.Cleanup(func() { s.Close() })
 		held, err := lock.Acquire(p.t.Context(), s, name)

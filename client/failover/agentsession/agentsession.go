@@ -10,6 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
@@ -32,7 +33,7 @@ func (s agentSessionStore) Get(ctx context.Context, path string, opts ...client.
 	if err != nil {
 		return f, err
 	}
-	if r, err := session.ParseRecord(f.Value); err != nil || r.Who != s.who {
+	if r, err := liveness.ParseRecord(f.Value); err != nil || r.Who != s.who {
 		return client.File{}, fmt.Errorf("%s is no session of %s: %w", path, s.who, client.ErrNotExist)
 	}
 	return f, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 )
 
@@ -30,7 +31,7 @@ type world struct {
 // open opens a session with the default TTL, on the clock of the bubble.
 func open(ctx context.Context, st session.Store) (*session.Session, error) {
 	base := time.Now()
-	return session.Open(ctx, st, session.Anonymous(), session.WithClock(func() time.Duration { return time.Since(base) }))
+	return session.Open(ctx, st, session.Anonymous(), liveness.WithClock(func() time.Duration { return time.Since(base) }))
 }
 
 func newWorld(t *testing.T, store *fakestore.Store, f storeFault) *world {
@@ -98,7 +99,7 @@ func (w *world) checkLeftovers(firstID string) {
 	for _, f := range w.store.Files("/**") {
 		isOwn := strings.Contains(f.Path, firstID) || strings.Contains(f.Path, w.s.ID())
 		// A keeper outlasts its caller, and no program counts the file of an opened barrier.
-		isHarmless := strings.HasPrefix(f.Path, session.Dir) || strings.Contains(f.Path, "/keeper/") || strings.Contains(string(f.Value), `"open":true`)
+		isHarmless := strings.HasPrefix(f.Path, liveness.Dir) || strings.Contains(f.Path, "/keeper/") || strings.Contains(string(f.Value), `"open":true`)
 		if isOwn && !isHarmless {
 			w.Errorf("%s is left", f.Path)
 		}

@@ -23,6 +23,7 @@ import (
 	"github.com/doozer-store/doozer/client/registry/grpcresolver"
 	"github.com/doozer-store/doozer/client/sequence"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
@@ -73,12 +74,12 @@ func sessionUses() []use[*world] {
 		}, isWritten: func(w *world) bool {
 			f, err := w.healthy.Get(w.Context(), session.PathOf(w.s.ID()))
 			w.must(err)
-			r, err := session.ParseRecord(f.Value)
+			r, err := liveness.ParseRecord(f.Value)
 			w.must(err)
 			return r.Kept()
 		}},
 		{name: "session:Sweep", prepare: dead(func(*world, *session.Session) error { return nil }), call: func(ctx context.Context, w *world) error {
-			_, err := session.Sweep(ctx, w.faulty)
+			_, err := liveness.Sweep(ctx, w.faulty)
 			return err
 		}},
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/internal/format/livestate"
 )
@@ -54,7 +55,7 @@ type File struct {
 	Rev  int64
 
 	st  session.Store
-	gen *session.Generation
+	gen *liveness.Generation
 }
 
 // Create creates a file in dir, which is a directory in Services, Barriers or FlagReports.
@@ -75,7 +76,8 @@ func Create(ctx context.Context, s *session.Session, dir string, value []byte) (
 // TryCreate is like Create, but does not try again if the session is lost in the
 // meantime. The error then matches session.ErrLost, and the returned File has only
 // a path. A file may have existed at this path.
-func TryCreate(ctx context.Context, s *session.Session, dir string, value []byte) (*File, error) {
+func TryCreate(ctx context.Context, owner *session.Session, dir string, value []byte) (*File, error) {
+	s := (*liveness.Session)(owner)
 	s.AfterSweep("owned files", DeleteOrphans)
 	if path.Dir(dir) == FlagReports {
 		// It has no Reaper, and the caller's rights may end with it.
@@ -156,7 +158,7 @@ func (f *File) resolve(ctx context.Context, unknown error) error {
 func (f *File) Lost() <-chan struct{} { return f.gen.Dead() }
 
 // Generation returns the generation of the session that owns the file.
-func (f *File) Generation() *session.Generation { return f.gen }
+func (f *File) Generation() *liveness.Generation { return f.gen }
 
 // Set replaces the file's value. Only the owner writes the file, so an unexpected
 // rev comes from an earlier Set that got no response. The error matches
@@ -218,7 +220,7 @@ func AwaitEnd(ctx context.Context, st session.Store, path string) error {
 // Challenge waits until the owner of a file sends a heartbeat. If the owner's session
 // expires first, Challenge deletes the file.
 func Challenge(ctx context.Context, st session.Store, path string) error {
-	dead, err := session.Challenge(ctx, st, SessionOf(path))
+	dead, err := liveness.Challenge(ctx, st, SessionOf(path))
 	if dead && err == nil {
 		_, err = removeDead(ctx, st, path)
 	}
@@ -292,7 +294,7 @@ func deleteOrphans(ctx context.Context, st session.Store, globs ...string) error
 	}
 	// Read the sessions after the files: a session that is missing now will never
 	// exist again.
-	sessions, err := recipe.List(ctx, st, session.Dir+"/*", client.NoValues())
+	sessions, err := recipe.List(ctx, st, liveness.Dir+"/*", client.NoValues())
 	if err != nil {
 		return err
 	}

@@ -7,14 +7,15 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/internal/format/livestate"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
 // sessionRecord is the content of a session file that a Service has written. Other clients
-// read it as a session.Record.
+// read it as a liveness.Record.
 type sessionRecord struct {
-	session.Record
+	liveness.Record
 	livestate.WebSession
 	// Instances has the paths of the instances that the session has registered.
 	Instances []string `json:"instances,omitempty"`

@@ -9,6 +9,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/internal/timing"
 )
@@ -20,7 +21,7 @@ type entryReaper struct {
 }
 
 func (r entryReaper) run(ctx context.Context) {
-	if session.AwaitOwner(ctx, r.st, r.id, func(bool) {}) != nil {
+	if liveness.AwaitOwner(ctx, r.st, r.id, func(bool) {}) != nil {
 		return
 	}
 	_ = recipe.Retry(ctx, func() error { return lockqueue.RemoveEntries(ctx, r.st, r.id) }) // the sweep tries again
@@ -50,7 +51,7 @@ func (h heartbeatTimeout) run(task context.Context) {
 	if _, err := h.st.Get(h.service, session.PathOf(h.id)); err != nil {
 		return // usually the program has closed its session
 	}
-	if dead, _ := session.Challenge(h.service, h.st, h.id); dead {
+	if dead, _ := liveness.Challenge(h.service, h.st, h.id); dead {
 		h.entryReaper.run(h.service)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/internal/timing"
 	doozerpb "github.com/doozer-store/doozer/proto"
@@ -188,9 +189,9 @@ func (c *call) listQueue() (int, any, error) {
 	c.watchSessions(state.Entries[:state.Holders], state.Holders)
 	q := queueResponse{Places: []placeInfo{}}
 	for i, e := range state.Entries {
-		var owner session.Record
+		var owner liveness.Record
 		if f, err := c.st.Get(c.ctx, session.PathOf(e.Session), client.Local()); err == nil {
-			owner, _ = session.ParseRecord(f.Value) // who and host are optional
+			owner, _ = liveness.ParseRecord(f.Value) // who and host are optional
 		}
 		q.Places = append(q.Places, placeInfo{i < state.Holders, e.Rev, e.Session, owner.Who, owner.Host, e.Why, e.Since.UTC()})
 	}

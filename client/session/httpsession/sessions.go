@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
@@ -50,7 +51,7 @@ func (c *call) openSession() (int, any, error) {
 	rand.Read(id[:]) // never fails: see crypto/rand
 	c.Session = hex.EncodeToString(id[:])
 	f := &sessionFile{path: session.PathOf(c.Session)}
-	f.Record = session.Record{V: 1, TTLms: ttl, Beat: 1, Mark: c.Mark, Who: c.Who, Host: c.Host}
+	f.Record = liveness.Record{V: 1, TTLms: ttl, Beat: 1, Mark: c.Mark, Who: c.Who, Host: c.Host}
 	f.By = c.identity
 	if _, err := c.st.Rev(c.ctx, client.Served(func(h client.Header) { f.Epoch = h.Epoch })); err != nil {
 		return 0, nil, err

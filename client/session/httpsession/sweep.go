@@ -13,13 +13,14 @@ import (
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/internal/format/livestate"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // Sweep is the cluster's sweep. It ends the sessions that have expired, by the rule of
-// session.Challenge. Once a minute, it deletes the files that they have left behind. It returns
+// liveness.Challenge. Once a minute, it deletes the files that they have left behind. It returns
 // when ctx is done, or when due reports false and no such files remain.
 //
 // Sessions end on a separate goroutine, so no number of files delays that. Errors are ignored,
@@ -41,7 +42,7 @@ func Sweep(ctx context.Context, st session.Store, due func() bool) {
 	}
 }
 
-// endSessions ends expired sessions until ctx is done. Unlike in session.Sweep, a round doesn't
+// endSessions ends expired sessions until ctx is done. Unlike in liveness.Sweep, a round doesn't
 // wait for its verdicts. So a session with a TTL of an hour delays the end of no other.
 func endSessions(ctx context.Context, st session.Store) {
 	var wg sync.WaitGroup
@@ -66,7 +67,7 @@ type expiryCheck struct {
 	id string
 }
 
-func (e expiryCheck) run(ctx context.Context) { _, _ = session.Challenge(ctx, e.st, e.id) }
+func (e expiryCheck) run(ctx context.Context) { _, _ = liveness.Challenge(ctx, e.st, e.id) }
 
 // A sessionObservation is the rev of a session, and the time for which the lists have shown that rev.
 type sessionObservation struct {
@@ -98,7 +99,7 @@ func quietSessions(ctx context.Context, st session.Store, list []client.File, se
 		if quiet == 0 || livestate.KindOf(f.Path, f.Value) != livestate.Sessions {
 			continue
 		}
-		r, err := session.ParseRecord(f.Value)
+		r, err := liveness.ParseRecord(f.Value)
 		switch {
 		case err != nil || r.Kept():
 		case quiet <= r.TTL()/6 && quiet < maxQuiet:

@@ -12,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
@@ -22,7 +23,7 @@ func startSweep(t *testing.T, st *fakestore.Store, c *fakestore.Client) context.
 	running, ended := context.WithCancel(context.Background())
 	go func() {
 		defer ended()
-		Sweep(t.Context(), c, func() bool { return len(st.Files(session.Dir+"/*")) > 0 })
+		Sweep(t.Context(), c, func() bool { return len(st.Files(liveness.Dir+"/*")) > 0 })
 	}()
 	return running
 }
@@ -113,7 +114,7 @@ func TestSweepWithLongTTLs(t *testing.T) {
 			{3 * time.Minute, 0},
 		} {
 			synctest.Sleep(step.after)
-			if n := len(st.Files(session.Dir + "/*")); n != step.want {
+			if n := len(st.Files(liveness.Dir + "/*")); n != step.want {
 				t.Errorf("after another %v: %d sessions, want %d", step.after, n, step.want)
 			}
 		}
@@ -135,14 +136,14 @@ func TestSweepSparesAgents(t *testing.T) {
 		st.Set("/redis/g/master", string(register.Encode()))
 		startSweep(t, st, st.Client())
 		synctest.Sleep(3 * sweepInterval)
-		if left := st.Files(session.Dir + "/*"); len(left) != 2 {
+		if left := st.Files(liveness.Dir + "/*"); len(left) != 2 {
 			t.Errorf("%v remain, want the sessions of both agents", left)
 		}
 
 		register.Session = second
 		st.Set("/redis/g/master", string(register.Encode()))
 		synctest.Sleep(2 * sweepInterval)
-		if left := st.Files(session.Dir + "/*"); len(left) != 1 {
+		if left := st.Files(liveness.Dir + "/*"); len(left) != 1 {
 			t.Errorf("%v remain, want only the second session", left)
 		}
 	})

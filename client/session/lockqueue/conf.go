@@ -9,6 +9,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 )
 
 // Conf is the configuration of a queue. The first client that uses the queue writes
@@ -98,7 +99,7 @@ func ReadConf(ctx context.Context, st session.Store, name string) (Conf, error) 
 	return conf, err
 }
 
-func readConf(ctx context.Context, st session.Reader, name string, opts ...client.ReadOption) (conf Conf, rev int64, err error) {
+func readConf(ctx context.Context, st liveness.Reader, name string, opts ...client.ReadOption) (conf Conf, rev int64, err error) {
 	if err := checkName(name); err != nil {
 		return Conf{}, 0, err
 	}

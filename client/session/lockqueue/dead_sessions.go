@@ -13,6 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/internal/format/livestate"
 	"github.com/doozer-store/doozer/internal/timing"
 )
@@ -52,7 +53,7 @@ func (w *waiter) removeEntriesOf(ctx context.Context, id string) error {
 		_, err = w.st.Txn(ctx, removalTxn(list[:min(len(list), maxRemoved)]...))
 		if errors.Is(err, client.ErrRevMismatch) {
 			// Usually another client was faster. But the session's file may also be back.
-			err = session.AwaitOwner(ctx, w.gen.Store(), id, nil)
+			err = liveness.AwaitOwner(ctx, w.gen.Store(), id, nil)
 		} else if len(list) <= maxRemoved {
 			return err
 		}
@@ -104,7 +105,7 @@ func (w *waiter) removeDead(ctx context.Context, list []Entry, limit int) (left 
 	g.SetLimit(MaxLimit)
 	for _, e := range overdue {
 		g.Go(func() error {
-			if dead, err := session.Challenge(ctx, w.gen.Store(), e.Session); !dead {
+			if dead, err := liveness.Challenge(ctx, w.gen.Store(), e.Session); !dead {
 				return err
 			}
 			removed.Add(1)
@@ -121,7 +122,7 @@ func (w *waiter) removeDead(ctx context.Context, list []Entry, limit int) (left 
 //
 // Overdue compares the timestamps that the store's leader has given to those
 // sessions and to the caller's, which has the given id. That proves nothing: only
-// session.Challenge can tell whether a session has expired.
+// liveness.Challenge can tell whether a session has expired.
 //
 // If the clock of the previous leader was ahead, all new timestamps are equal for a
 // while. They show nothing about heartbeats, so such a session counts as overdue.
@@ -154,7 +155,7 @@ func isOverdue(ctx context.Context, st session.Store, e Entry, own client.File) 
 	if err != nil {
 		return false, err
 	}
-	r, err := session.ParseRecord(f.Value)
+	r, err := liveness.ParseRecord(f.Value)
 	stands := own.Rev > f.Rev && !own.Time.After(f.Time) && own.Time.After(time.Now())
 	return err == nil && !r.Kept() && (stands || own.Time.Sub(f.Time) >= timing.Of(r.TTL()).Gap), nil
 }
@@ -175,7 +176,7 @@ func RemoveEntries(ctx context.Context, st session.Store, id string) error {
 // are gone, and the files of empty queues. The cluster's leader also does this
 // periodically, and deletes expired sessions too.
 func Clean(ctx context.Context, st session.Store) error {
-	if err := session.EndExited(ctx, st); err != nil {
+	if err := liveness.EndExited(ctx, st); err != nil {
 		return err
 	}
 	return deleteUnused(ctx, st, 1) // the caller may have a rate limit, or lack the rights
@@ -194,7 +195,7 @@ func deleteUnused(ctx context.Context, st session.Store, concurrency int) error 
 		return err
 	}
 	alive := make(map[string]bool)
-	for f, err := range st.Walk(ctx, session.Dir+"/*", client.NoValues()) {
+	for f, err := range st.Walk(ctx, liveness.Dir+"/*", client.NoValues()) {
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/route"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
@@ -32,15 +33,15 @@ type holder interface {
 // share one pending Await, which is renewed about once a minute. A lock that is released before the
 // next heartbeat usually costs no request.
 func NoticeDeletion(s *session.Session, h holder) {
-	create := func() any { return &deletionWatcher{s: s} }
-	s.Value("deletions of entries", create).(*deletionWatcher).add(h)
+	live := (*liveness.Session)(s)
+	live.Value("deletions of entries", func() any { return &deletionWatcher{s: live} }).(*deletionWatcher).add(h)
 }
 
 // A deletionWatcher notices when entries of one session are deleted by hand. Each holder is either
 // in a group with a pending Await, or in next. Groups are formed at most once per heartbeat, so few
 // are small.
 type deletionWatcher struct {
-	s *session.Session
+	s *liveness.Session
 
 	mu   sync.Mutex
 	next []holder // guarded by mu; formGroups runs while it is not empty

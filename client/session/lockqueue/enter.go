@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 )
 
 var (
@@ -77,14 +78,14 @@ func Enter(ctx context.Context, s *session.Session, sp Spec) (*Grant, error) {
 		return nil, err
 	}
 	for {
-		gen, err := s.Generation(ctx)
+		gen, err := (*liveness.Session)(s).Generation(ctx)
 		if err != nil {
 			return nil, err
 		}
-		w := &waiter{s: s, st: s.Store(), gen: gen, sp: &sp, retriesTransient: true, usesAwait: !sp.Shared && sp.Limit == 1}
+		w := &waiter{s: (*liveness.Session)(s), st: s.Store(), gen: gen, sp: &sp, retriesTransient: true, usesAwait: !sp.Shared && sp.Limit == 1}
 		g, err := w.enter(ctx, w.waitForChange)
 		if err != nil && ctx.Err() != nil && w.entry.Rev != 0 {
-			delayedReaperOf(s).reapLater(w)
+			delayedReaperOf(w.s).reapLater(w)
 		}
 		if !errors.Is(err, session.ErrLost) {
 			return g, err
@@ -100,11 +101,11 @@ func Try(ctx context.Context, s *session.Session, sp Spec) (*Grant, error) {
 	if err := sp.check(); err != nil {
 		return nil, err
 	}
-	gen, err := s.Generation(ctx)
+	gen, err := (*liveness.Session)(s).Generation(ctx)
 	if err != nil {
 		return nil, err
 	}
-	w := &waiter{s: s, st: s.Store(), gen: gen, sp: &sp}
+	w := &waiter{s: (*liveness.Session)(s), st: s.Store(), gen: gen, sp: &sp}
 	list, err := entries(ctx, w.st, sp.Name)
 	if err != nil {
 		return nil, err
@@ -118,9 +119,9 @@ func Try(ctx context.Context, s *session.Session, sp Spec) (*Grant, error) {
 // waiter manages one entry, in one generation of the session, until the entry holds the
 // lock. Only the goroutine of Enter changes its fields.
 type waiter struct {
-	s   *session.Session
+	s   *liveness.Session
 	st  session.Store
-	gen *session.Generation
+	gen *liveness.Generation
 	sp  *Spec
 	// retriesTransient makes the waiter retry after transient errors once its entry exists. Enter
 	// sets it, and Try does not.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/internal/recipe"
-	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
@@ -14,7 +14,7 @@ import (
 // semaphore, and readers in a row.
 //
 // If a waiter waits only for dead programs, it thus watches one of them. It need not look further,
-// because session.Generation.Store also counts the silence of an unwatched session. All dead
+// because liveness.Generation.Store also counts the silence of an unwatched session. All dead
 // programs expire together, although they are removed one after the other.
 func entriesToMonitor(ahead []Entry, limit int) []Entry {
 	if len(ahead) == limit {
@@ -49,7 +49,7 @@ func (w *waiter) monitor(delay time.Duration, list ...Entry) {
 
 // removeWhenDead waits until the session id is gone, and then deletes its entries.
 func (w *waiter) removeWhenDead(ctx context.Context, id string, delay time.Duration) {
-	if sleep.For(ctx, delay) != nil || session.AwaitOwner(ctx, w.gen.Store(), id, nil) != nil {
+	if sleep.For(ctx, delay) != nil || liveness.AwaitOwner(ctx, w.gen.Store(), id, nil) != nil {
 		return
 	}
 	err := recipe.Retry(ctx, func() error { return w.removeEntriesOf(ctx, id) })

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
@@ -22,7 +22,7 @@ type reapKey struct {
 	shared bool
 }
 
-func delayedReaperOf(s *session.Session) *delayedReaper {
+func delayedReaperOf(s *liveness.Session) *delayedReaper {
 	return s.Value(Root, func() any {
 		return &delayedReaper{pending: make(map[reapKey]int64)}
 	}).(*delayedReaper)

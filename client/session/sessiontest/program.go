@@ -8,6 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 )
 
 // TTL is the TTL of the sessions that Start opens.
@@ -27,7 +28,7 @@ func Start(t testing.TB, st *fakestore.Store, opts ...session.Option) *Program {
 	c := st.Client()
 	base := time.Now()
 	opts = append([]session.Option{session.TTL(TTL), session.Anonymous(),
-		session.WithClock(func() time.Duration { return time.Since(base) })}, opts...)
+		liveness.WithClock(func() time.Duration { return time.Since(base) })}, opts...)
 	s, err := session.Open(t.Context(), c, opts...)
 	if err != nil {
 		t.Fatal(err)

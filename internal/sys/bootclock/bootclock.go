@@ -4,7 +4,9 @@ package bootclock
 
 import "time"
 
-// Now returns the time on the clock. session.BootTime describes it for each system.
+// Now returns the time on the clock, which can't be set. On Linux and macOS, it is the time since
+// the machine booted, which is the same for all processes. On other systems it may stop during
+// sleep. On Windows, NetBSD and AIX, it counts from the start of the process.
 func Now() time.Duration { return now() }
 
 // An Alarm wakes a goroutine that waits for a time on a clock. It may ring early, so that

@@ -14,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client/inspect"
 	"github.com/doozer-store/doozer/client/runslot"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
@@ -186,7 +187,7 @@ func TestRunRows(t *testing.T) {
 		b.enter(second, 2)
 		b.st.Set("/lock/web/e/0123456789abcdef0123456789abcdef-1", `{"v":1}`)
 		third, _ := b.join()
-		gen, err := third.Generation(t.Context())
+		gen, err := (*liveness.Session)(third).Generation(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}

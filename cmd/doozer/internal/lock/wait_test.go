@@ -18,6 +18,7 @@ import (
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/httpsession"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
@@ -274,7 +275,7 @@ func TestTurnAfterOutageLasts(t *testing.T) {
 			const holder = "/lock/x/e/by-hand"
 			st.Set(holder, "")
 			late := &lateHeartbeats{Store: st.Client(), until: time.Now().Add(length + 500*time.Millisecond)}
-			s, err := session.Open(t.Context(), late, session.Guarded())
+			s, err := session.Open(t.Context(), late, liveness.Guarded())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -18,7 +18,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/internal/tty"
 	"github.com/doozer-store/doozer/internal/sys/bootclock"
@@ -68,7 +67,7 @@ const (
 	released
 )
 
-// commandState is the state of one command. Its times are on session.BootTime.
+// commandState is the state of one command. Its times are on bootclock.Now.
 type commandState struct {
 	start  *startOrder
 	phase  phase
@@ -160,7 +159,7 @@ func (gp *guardProcess) run() int {
 		if gp.isIdle() {
 			ticks = nil
 		}
-		if at := gp.wakeAt(session.BootTime()); ticks == nil && at != never {
+		if at := gp.wakeAt(bootclock.Now()); ticks == nil && at != never {
 			alarm.Set(at)
 		}
 		select {
@@ -193,7 +192,7 @@ func (gp *guardProcess) run() int {
 			}
 		}
 		if gp.pid != 0 {
-			gp.advance(session.BootTime())
+			gp.advance(bootclock.Now())
 		}
 	}
 	return cli.StatusDone
@@ -251,7 +250,7 @@ func (gp *guardProcess) execute(o order) {
 		gp.stop(gp.start.Grace)
 	}
 	if o.Lost || o.Released && gp.phase < stopping {
-		now := session.BootTime()
+		now := bootclock.Now()
 		gp.deadline = min(gp.deadline, now+gp.start.Term)
 		gp.checkDeadline(now)
 	}
@@ -322,7 +321,7 @@ func (gp *guardProcess) reap() {
 				gp.noteSignal(sig)
 			}
 		case pid == gp.pid && gp.exit == nil:
-			gp.noteExit(exitOf(ws), session.BootTime())
+			gp.noteExit(exitOf(ws), bootclock.Now())
 		}
 	}
 }
@@ -368,7 +367,7 @@ func (gp *guardProcess) checkDeadline(now time.Duration) {
 
 // stop sends SIGTERM, unless it has done so before. SIGKILL follows within grace.
 func (gp *guardProcess) stop(grace time.Duration) {
-	gp.killAt = min(gp.killAt, session.BootTime()+grace)
+	gp.killAt = min(gp.killAt, bootclock.Now()+grace)
 	if gp.phase < stopping {
 		gp.enter(stopping)
 		gp.signal(syscall.SIGTERM)
@@ -395,7 +394,7 @@ func (gp *guardProcess) signal(sig syscall.Signal) {
 		gp.enter(askedToStop)
 		gp.stoppedBy = cmp.Or(gp.stoppedBy, sig)
 	}
-	isHangup := sig == syscall.SIGHUP && gp.terminal.hasHungUp(session.BootTime())
+	isHangup := sig == syscall.SIGHUP && gp.terminal.hasHungUp(bootclock.Now())
 	switch {
 	case sig == syscall.SIGTERM && gp.start.IsServer && gp.lostAt == 0:
 		gp.termServer()

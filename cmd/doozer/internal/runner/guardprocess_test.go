@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/sys/bootclock"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
@@ -65,7 +65,7 @@ func (h endingHold) Deadline() time.Duration {
 	if h.ctx.Err() != nil {
 		return 0
 	}
-	return session.BootTime() + time.Hour
+	return bootclock.Now() + time.Hour
 }
 
 // The end of a Hold is a loss, unless the caller stops the command at the same time.

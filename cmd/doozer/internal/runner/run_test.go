@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/sys/bootclock"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -87,7 +87,7 @@ func TestCommands(t *testing.T) {
 // rollingHold is a Hold that ends this long after its last extension.
 type rollingHold time.Duration
 
-func (r rollingHold) Deadline() time.Duration { return session.BootTime() + time.Duration(r) }
+func (r rollingHold) Deadline() time.Duration { return bootclock.Now() + time.Duration(r) }
 func (rollingHold) Context() context.Context  { return context.Background() }
 
 // A command whose Hold is lost gets SIGTERM without a wait for the deadline.
@@ -176,13 +176,13 @@ func TestGraceOutlastsDeadline(t *testing.T) {
 	var stopped time.Duration
 	job.Started = func(int) {
 		awaitFile(ready)
-		stopped = session.BootTime()
+		stopped = bootclock.Now()
 		g.sendOrder(order{Stop: true})
 		hold = rollingHold(time.Hour)
 		g.Extend()
 	}
 	exit, err := g.Run(job)
-	if got := session.BootTime() - stopped; err != nil || exit.Signal != syscall.SIGKILL || got < job.Grace {
+	if got := bootclock.Now() - stopped; err != nil || exit.Signal != syscall.SIGKILL || got < job.Grace {
 		t.Errorf("%+v, %v after %v; want SIGKILL after %v", exit, err, got, job.Grace)
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/cmd/internal/tty"
+	"github.com/doozer-store/doozer/internal/sys/bootclock"
 )
 
 // At SIGTERM, a server such as Celery lets its workers finish, but the same signal would kill
@@ -33,7 +33,7 @@ func (gp *guardProcess) termServer() {
 	isOther := func(pid int) bool { return groupOf(pid) != gp.group || pid == gp.probe.pid }
 	gp.workers = slices.DeleteFunc(descendants(gp.pid, gp.earlierPids), isOther)
 	if gp.start.Grace < 0 {
-		gp.termWorkersAt = min(gp.termWorkersAt, session.BootTime()+workerWait)
+		gp.termWorkersAt = min(gp.termWorkersAt, bootclock.Now()+workerWait)
 	}
 	clear(gp.gotTerm) // a second signal is passed on too
 	if pids := slices.DeleteFunc(orphans(gp.pid), isOther); len(pids) > 0 {
@@ -48,7 +48,7 @@ func (gp *guardProcess) termServer() {
 // termRecipients sends SIGTERM to the recipients of some processes that have not got it. It finds
 // all of them first, because a trap may start a program at once.
 func (gp *guardProcess) termRecipients(pids []int) {
-	gp.acceptBy = session.BootTime() + acceptTime
+	gp.acceptBy = bootclock.Now() + acceptTime
 	for _, pid := range recipients(pids) {
 		if !gp.gotTerm[pid] {
 			gp.gotTerm[pid] = true
@@ -96,7 +96,7 @@ func (gp *guardProcess) isInterruptOver() bool {
 func (gp *guardProcess) interrupt() {
 	if gp.phase < stopping {
 		gp.enter(stopping)
-		gp.escalateAt = session.BootTime() + gp.start.Grace/2
+		gp.escalateAt = bootclock.Now() + gp.start.Grace/2
 		// Ask first, because a server may ignore further signals once it has got one.
 		gp.interruptedPids = slices.DeleteFunc(descendants(gp.pid, gp.earlierPids), outlivesInterrupt)
 		gp.signal(syscall.SIGINT)

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/sys/bootclock"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
@@ -138,14 +138,14 @@ func TestWorkersWithoutGrace(t *testing.T) {
 	defer gp.signalGroup(syscall.SIGKILL)
 	worker := s.program()
 
-	before := session.BootTime()
+	before := bootclock.Now()
 	gp.signal(syscall.SIGTERM)
 	s.await("log")
 	gp.advance(before + workerWait - time.Second)
 	if gp.gotTerm[worker] {
 		t.Error("the worker has got SIGTERM early")
 	}
-	gp.advance(session.BootTime() + workerWait)
+	gp.advance(bootclock.Now() + workerWait)
 	poll.Until(t, "the server exits", func() bool { return isZombie(gp.pid) })
 	if gp.killAt != never {
 		t.Errorf("SIGKILL is due at %v", gp.killAt)

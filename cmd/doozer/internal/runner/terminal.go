@@ -8,7 +8,7 @@ import (
 
 // terminal distinguishes two meanings of SIGHUP. The signal is a hangup if doozer's terminal
 // has just been closed. Otherwise it is a request to reload, also for a server that has outlived
-// its terminal. Times are on session.BootTime.
+// its terminal. Times are on bootclock.Now.
 type terminal struct {
 	isOpen   bool
 	closedAt time.Duration // 0 if it is open, or if the command started without one

@@ -8,6 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
@@ -59,7 +60,7 @@ func (w *world) checkChanges(r record) {
 	reported := make(map[string]bool)
 	changes := make(map[string]int)
 	for _, e := range r.changes {
-		if path.Dir(e.Path) == session.Dir && owners[e.Path] == "" {
+		if path.Dir(e.Path) == liveness.Dir && owners[e.Path] == "" {
 			owners[e.Path] = actor(e.File)
 		}
 		changes[actor(e.File)]++
@@ -80,7 +81,7 @@ func (w *world) fault(e client.Event, owners map[string]string) string {
 	who := actor(e.File)
 	i := slices.IndexFunc(w.keys, func(k *key) bool { return k.name == who })
 	switch {
-	case path.Dir(e.Path) == session.Dir:
+	case path.Dir(e.Path) == liveness.Dir:
 		return w.sessionFault(e, owners[e.Path])
 	case slices.Contains(w.paths, e.Path) || strings.Contains(e.Path, "theirs") && !strings.Contains(e.Path, "/mine/"):
 		return "a file of the victim has changed"

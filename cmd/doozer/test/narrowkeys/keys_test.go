@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/liveness"
 )
 
 // rules has the rights of each key, and the files that it may change besides its sessions and leases.
@@ -120,7 +120,7 @@ func (w *world) forge(k *key) {
 		}
 	}
 	s = w.alter(k, s)
-	if w.rng.IntN(10) == 0 && !strings.HasPrefix(s.path, session.Dir) { // such a session lasts an hour
+	if w.rng.IntN(10) == 0 && !strings.HasPrefix(s.path, liveness.Dir) { // such a session lasts an hour
 		s.value = s.value[:w.rng.IntN(len(s.value))]
 	}
 	w.change(k, client.SetOp(s.path, []byte(s.value)))

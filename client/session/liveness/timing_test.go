@@ -1,4 +1,4 @@
-package session
+package liveness
 
 import (
 	"context"
@@ -25,7 +25,7 @@ var kinds = map[string][]Option{
 func forEachKind(t *testing.T, ttl time.Duration, fn func(kind string, times timing.Times)) {
 	t.Helper()
 	for kind, opts := range kinds {
-		cfg, err := newConfig(append(opts, TTL(ttl)))
+		cfg, err := newConfig(append(opts, withTTL(ttl)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -106,7 +106,7 @@ func survives(t *testing.T, opts []Option, after, outage time.Duration, fail boo
 		c := &outageStore{Store: st.Client(), from: from, to: from.Add(outage), fail: fail}
 		s := open(t, c, append(opts, WithClock(clock.now), OnBeat(onBeat))...)
 		_, held := span(t, s)
-		ctx, cancel := context.WithTimeout(t.Context(), after+outage+2*cfg.ttl)
+		ctx, cancel := context.WithTimeout(t.Context(), after+outage+2*cfg.TTL)
 		defer cancel()
 		expired := AwaitDeath(ctx, st.Client(), s.ID()) == nil
 		ok = !expired && live(held) && !stopped.Load()
@@ -122,7 +122,7 @@ func TestSurvivesOutage(t *testing.T) {
 	for _, ttl := range []time.Duration{3 * time.Second, DefaultTTL, time.Minute} {
 		forEachKind(t, ttl, func(kind string, times timing.Times) {
 			t.Run(fmt.Sprint(kind, " ", ttl), func(t *testing.T) {
-				opts := append([]Option{TTL(ttl)}, kinds[kind]...)
+				opts := append([]Option{withTTL(ttl)}, kinds[kind]...)
 				always := true
 				for i := range time.Duration(steps) {
 					after := ttl + times.Interval*i/steps

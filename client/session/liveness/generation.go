@@ -1,4 +1,4 @@
-package session
+package liveness
 
 import (
 	"context"
@@ -15,8 +15,7 @@ import (
 
 // A Generation is one session file, from its creation to its deletion. A Session outlasts its file:
 // when a Generation ends, the Session begins the next one, with a new file and a new id. Ids are
-// never reused, so the deletion of a session file is final. Generation and its methods are for
-// recipes.
+// never reused, so the deletion of a session file is final.
 //
 // A span is a period in which no other client can have deleted the file. A Generation has one or
 // more of them. A span ends at its deadline: one TTL, less a safety margin, after the last
@@ -237,7 +236,7 @@ func (g *Generation) expireSpan() {
 	if g.span == nil || g.kept || g.s.cfg.clock() < g.deadline {
 		return
 	}
-	g.s.cfg.log.Warn("session deadline passed: no heartbeat was acknowledged in time", "session", g.id)
+	g.s.cfg.Logger.Warn("session deadline passed: no heartbeat was acknowledged in time", "session", g.id)
 	cause := fmt.Errorf("%w: no heartbeat was acknowledged in time", ErrLost)
 	if g.heartbeatErr != nil {
 		cause = fmt.Errorf("%w: %v", cause, g.heartbeatErr)

@@ -1,4 +1,4 @@
-package session
+package liveness
 
 import (
 	"bytes"
@@ -66,8 +66,7 @@ func ParseRecord(value []byte) (Record, error) {
 	return r, nil
 }
 
-// HasExited reports whether the owner ran on this host, and its processes have exited. It is
-// for recipes.
+// HasExited reports whether the owner ran on this host, and its processes have exited.
 func (r *Record) HasExited(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, 10*exitGrace)
 	defer cancel()
@@ -75,5 +74,5 @@ func (r *Record) HasExited(ctx context.Context) bool {
 }
 
 // MayHaveNote reports whether the content of a session file may have a Note. It is much quicker than
-// ParseRecord, and is for recipes.
+// ParseRecord.
 func MayHaveNote(value []byte) bool { return bytes.Contains(value, []byte(`"note"`)) }

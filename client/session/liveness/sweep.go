@@ -1,4 +1,4 @@
-package session
+package liveness
 
 import (
 	"context"
@@ -23,12 +23,14 @@ import (
 // AfterSweep makes the session sweep periodically until it is closed. After each Sweep
 // it calls clean, which deletes the files of sessions that are gone. All sessions
 // together sweep about once a minute. A later call with the same key replaces the
-// function. AfterSweep is for recipes.
+// function.
 func (s *Session) AfterSweep(key string, clean func(context.Context, Store) error) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.cleaners) == 0 && !s.closed {
+		s.wg.Go(func() { s.sweep(s.heartbeatCtx) })
+	}
 	s.cleaners[key] = clean
-	s.mu.Unlock()
-	s.Background("sweep", s.sweep)
 }
 
 // sweep runs until ctx is done. It ignores errors, because the next sweep tries again.

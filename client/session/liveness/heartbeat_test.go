@@ -1,4 +1,4 @@
-package session
+package liveness
 
 import (
 	"context"
@@ -37,7 +37,7 @@ func TestInStep(t *testing.T) {
 		var all [3]*timedStore
 		for i := range all {
 			all[i] = &timedStore{Store: st.Client()}
-			open(t, all[i], TTL(ttl), InStep("g"))
+			open(t, all[i], withTTL(ttl), InStep("g"))
 			time.Sleep(170 * time.Millisecond)
 		}
 		synctest.Sleep(time.Minute)
@@ -61,7 +61,7 @@ func TestInStep(t *testing.T) {
 // With a clock that jumps between two heartbeats, the next one is still sent within
 // the interval and a tenth.
 func TestInStepWithAnyClock(t *testing.T) {
-	c := config{times: timing.Of(2 * time.Second).InStep(), group: "g"}
+	c := Config{times: timing.Of(2 * time.Second).InStep(), group: "g"}
 	interval := c.times.Interval
 	for ms := range 2000 {
 		sent := time.Unix(1e9, 0).Add(time.Duration(ms) * time.Millisecond)
@@ -82,7 +82,7 @@ func TestHeartbeatsSharePhases(t *testing.T) {
 		var all [sessions]*timedStore
 		for i := range all {
 			all[i] = &timedStore{Store: st.Client()}
-			open(t, all[i], TTL(3*interval))
+			open(t, all[i], withTTL(3*interval))
 			time.Sleep(interval / sessions)
 		}
 		synctest.Sleep(3 * interval)

@@ -1,4 +1,4 @@
-package session
+package liveness
 
 import (
 	"cmp"
@@ -25,22 +25,17 @@ func PathOf(id string) string { return Dir + "/" + id }
 // The deletion requires that the file has not changed in the meantime, so it fails
 // if a heartbeat arrives first. client/session/SAFETY.md explains why this is safe.
 func AwaitDeath(ctx context.Context, st Store, id string) error {
-	return AwaitDeathTelling(ctx, st, id, func(bool) {})
-}
-
-// AwaitDeathTelling is like AwaitDeath but also reports whether the owner seems to
-// be alive. It calls report(true) after it has seen a heartbeat, and report(false)
-// when it has seen none for half a TTL; heartbeats are due every third of a TTL. It
-// calls report only when the answer changes, and on the caller's goroutine.
-func AwaitDeathTelling(ctx context.Context, st Store, id string, report func(alive bool)) error {
-	_, err := (&expiryMonitor{st: st, path: PathOf(id), notify: report}).run(ctx)
+	_, err := (&expiryMonitor{st: st, path: PathOf(id)}).run(ctx)
 	return err
 }
 
-// AwaitOwner is like AwaitDeathTelling, but if the file is deleted while the session
+// AwaitOwner is like AwaitDeath, but if the file is deleted while the session
 // is alive, AwaitOwner also waits until the owner has noticed. The owner notices at
 // its next heartbeat, and keeps working until then. Waiters for a lock use AwaitOwner,
 // so that the next holder does not start while the previous one still works.
+//
+// AwaitOwner calls report(true) after it has seen a heartbeat, and report(false) when it has seen
+// none for half a TTL. It calls report only when the answer changes, and on the caller's goroutine.
 func AwaitOwner(ctx context.Context, st Store, id string, report func(alive bool)) error {
 	_, err := (&expiryMonitor{st: st, path: PathOf(id), notify: report, awaitOwner: true}).run(ctx)
 	return err

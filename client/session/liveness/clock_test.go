@@ -1,4 +1,4 @@
-package session
+package liveness
 
 import (
 	"context"
@@ -56,7 +56,7 @@ func TestBubbleTime(t *testing.T) {
 func TestMachineAlarm(t *testing.T) {
 	t.Parallel()
 	st := &hangingStore{Store: fakestore.New().Client()}
-	s, err := Open(t.Context(), st, TTL(MinTTL))
+	s, err := Open(t.Context(), st, withTTL(MinTTL))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,14 +92,14 @@ func TestMachineTime(t *testing.T) {
 // A guard compares deadlines of another process with its own clock.
 func TestBootTimeIsShared(t *testing.T) {
 	if os.Getenv("PRINT_BOOT_TIME") != "" {
-		fmt.Println(int64(BootTime()))
+		fmt.Println(int64(bootclock.Now()))
 		return
 	}
 	cmd := exec.Command(os.Args[0], "-test.run=^TestBootTimeIsShared$")
 	cmd.Env = append(os.Environ(), "PRINT_BOOT_TIME=1", "GORACE=atexit_sleep_ms=0")
-	before := BootTime()
+	before := bootclock.Now()
 	out, err := cmd.Output()
-	after := BootTime()
+	after := bootclock.Now()
 	var other time.Duration
 	fmt.Sscan(string(out), &other)
 	if err != nil || other <= before || other > after {
@@ -113,7 +113,7 @@ func TestOrdinarySessionPolls(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	alarm, polling := cfg.newAlarm(), bootclock.NewPollingAlarm(BootTime, time.Hour)
+	alarm, polling := cfg.newAlarm(), bootclock.NewPollingAlarm(bootclock.Now, time.Hour)
 	defer alarm.Close()
 	if reflect.TypeOf(alarm) != reflect.TypeOf(polling) {
 		t.Errorf("the alarm is a %T", alarm)

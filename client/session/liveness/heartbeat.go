@@ -1,4 +1,4 @@
-package session
+package liveness
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 )
 
 // sendHeartbeats sends heartbeats until the generation ends, and returns the reason. It
-// returns nil when ctx is done and ErrKept when the session is kept.
+// returns nil when ctx is done and errKept when the session is kept.
 //
 // A node may delay a regular heartbeat by a tenth of the interval, so that many share
 // a log entry and a sync. The deadline still counts from the moment it was sent.
@@ -49,11 +49,11 @@ func (g *Generation) sendHeartbeats(ctx context.Context) error {
 		case err == nil:
 			denials.Reset()
 			t.Reset(g.untilHeartbeat())
-		case errors.Is(err, ErrLost), errors.Is(err, ErrKept):
+		case errors.Is(err, ErrLost), errors.Is(err, errKept):
 			return err
 		default:
 			if ctx.Err() == nil {
-				cfg.log.Warn("session heartbeat failed", "session", g.id, "err", err)
+				cfg.Logger.Warn("session heartbeat failed", "session", g.id, "err", err)
 			}
 			pause := cfg.times.Retry
 			if errors.Is(err, client.ErrDenied) { // a program may run for months with a revoked key
@@ -87,7 +87,7 @@ func (g *Generation) tryHeartbeat(ctx context.Context, maxDelay time.Duration) e
 // few phases of the wall clock. With InStep, the sessions of a group use the same
 // phase. A clock that is wrong or changes does no harm: the result is never longer than
 // the interval and the jitter.
-func (c *config) nextHeartbeat(sent time.Time) time.Duration {
+func (c *Config) nextHeartbeat(sent time.Time) time.Duration {
 	interval := c.times.Interval
 	if c.group == "" {
 		// The last phase before the interval ends.
@@ -137,7 +137,7 @@ func (g *Generation) write(ctx context.Context, cond client.Cond, maxDelay time.
 }
 
 // heartbeat rewrites the file once. If the error wraps ErrLost the generation is over;
-// after other errors except ErrKept the caller retries.
+// after other errors except errKept the caller retries.
 func (g *Generation) heartbeat(ctx context.Context, maxDelay time.Duration) error {
 	sent, mark := g.prepareHeartbeat()
 	rev, err := g.write(ctx, client.Unchanged(g.path, g.Rev()), maxDelay)
@@ -178,12 +178,12 @@ func (g *Generation) reconcile(ctx context.Context) error {
 	return g.errIfKept()
 }
 
-// errIfKept returns ErrKept if the session is kept and needs no more heartbeats.
+// errIfKept returns errKept if the session is kept and needs no more heartbeats.
 func (g *Generation) errIfKept() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.kept {
-		return ErrKept
+		return errKept
 	}
 	return nil
 }

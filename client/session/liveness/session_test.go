@@ -1,4 +1,4 @@
-package session
+package liveness
 
 import (
 	"context"
@@ -31,7 +31,7 @@ func (c *clock) sleep(d time.Duration) { c.jumped.Add(int64(d)) }
 
 func open(t *testing.T, st Store, opts ...Option) *Session {
 	t.Helper()
-	opts = append([]Option{TTL(10 * time.Second), Anonymous(), WithClock(newClock().now)}, opts...)
+	opts = append([]Option{withTTL(10 * time.Second), anonymous, WithClock(newClock().now)}, opts...)
 	s, err := Open(t.Context(), st, opts...)
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func live(ctx context.Context) bool {
 // A session is one file that is rewritten three times per TTL. Close deletes it.
 func TestBeats(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		s := open(t, st.Client(), Who("me"))
+		s := open(t, st.Client(), func(c *Config) { c.Who = "me" })
 		g, ctx := span(t, s)
 		synctest.Sleep(5 * time.Minute)
 		if !live(ctx) {
@@ -116,7 +116,7 @@ func (s *revocableStore) Txn(ctx context.Context, t client.Txn) (int64, error) {
 func TestDeniedHeartbeatsSlowDown(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		c := &revocableStore{Store: st.Client()}
-		s := open(t, c, TTL(2*time.Minute))
+		s := open(t, c, withTTL(2*time.Minute))
 		g, _ := span(t, s)
 		c.isRevoked.Store(true)
 		synctest.Sleep(time.Hour)
@@ -251,7 +251,7 @@ func TestLostCreation(t *testing.T) {
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		_, err := Open(ctx, c, TTL(10*time.Second), Anonymous())
+		_, err := Open(ctx, c, withTTL(10*time.Second), anonymous)
 		if !errors.Is(err, client.ErrUnknownOutcome) {
 			t.Error(err)
 		}
@@ -354,7 +354,7 @@ func TestDiscard(t *testing.T) {
 func TestCloseDuringDiscard(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		c := st.Client()
-		s := open(t, c, TTL(time.Minute))
+		s := open(t, c, withTTL(time.Minute))
 		g, _ := span(t, s)
 		st.Set("/lock/a/e/1", "x")
 		c.Fault(first(fakestore.LoseRequest))
@@ -494,7 +494,7 @@ func TestKeep(t *testing.T) {
 
 func TestBadTTL(t *testing.T) {
 	for _, ttl := range []time.Duration{0, time.Millisecond, 2 * time.Hour} {
-		if _, err := Open(t.Context(), nil, TTL(ttl)); !errors.Is(err, ErrBadTTL) {
+		if _, err := Open(t.Context(), nil, withTTL(ttl)); !errors.Is(err, ErrBadTTL) {
 			t.Error(ttl, err)
 		}
 	}
@@ -523,3 +523,7 @@ func TestRecord(t *testing.T) {
 		}
 	}
 }
+
+func withTTL(d time.Duration) Option { return func(c *Config) { c.TTL = d } }
+
+func anonymous(c *Config) { c.Anonymous = true }

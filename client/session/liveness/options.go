@@ -1,4 +1,4 @@
-package session
+package liveness
 
 import (
 	"fmt"
@@ -12,43 +12,31 @@ import (
 )
 
 // Option configures a session.
-type Option func(*config)
+type Option func(*Config)
 
-type config struct {
-	ttl         time.Duration
-	who         string
-	log         *slog.Logger
+// Config collects the options. Those of package session set the exported fields.
+type Config struct {
+	TTL        time.Duration
+	Who        string
+	Logger     *slog.Logger
+	Anonymous  bool
+	EvenIfFull bool
+
 	clock       func() time.Duration
-	customClock bool // clock is not BootTime
+	customClock bool // clock is not bootclock.Now
 	onBeat      func(id string, deadline time.Duration)
 	pids        []int
-	anonymous   bool
 	group       string
 	guarded     bool
-	evenIfFull  bool
 	times       timing.Times // set by newConfig
 }
 
-// TTL sets the time after the last heartbeat at which other clients may end the
-// session. The default is 15 s. When a machine dies, its locks become available
-// after this time. Locks can be lost if the store is unreachable for about half of
-// it. The default outlasts a node that hangs and an election of three seconds.
-func TTL(d time.Duration) Option { return func(c *config) { c.ttl = d } }
-
-// Who describes the owner in the output of "doozer locks". The default is the
-// program's name.
-func Who(text string) Option { return func(c *config) { c.who = text } }
-
-// WithLogger logs failed heartbeats and lost sessions to l. By default nothing is
-// logged.
-func WithLogger(l *slog.Logger) Option { return func(c *config) { c.log = l } }
-
 // WithClock replaces the clock that deadlines refer to, for tests and simulations.
 // now returns the time since an arbitrary fixed moment. It must continue while the
-// machine is suspended. The default is BootTime or, in a testing/synctest bubble,
+// machine is suspended. The default is bootclock.Now or, in a testing/synctest bubble,
 // the bubble's time.
 func WithClock(now func() time.Duration) Option {
-	return func(c *config) {
+	return func(c *Config) {
 		c.clock = now
 		c.customClock = true
 	}
@@ -59,37 +47,28 @@ func WithClock(now func() time.Duration) Option {
 // the deadline if this one can't. fn delays further heartbeats until it returns, so
 // it must not block.
 func OnBeat(fn func(id string, deadline time.Duration)) Option {
-	return func(c *config) { c.onBeat = fn }
+	return func(c *Config) { c.onBeat = fn }
 }
 
 // Procs adds processes of this host to the session's owner, which is this process
 // by default. Other clients on this host end the session early only when all of
 // these processes have exited.
 func Procs(pids ...int) Option {
-	return func(c *config) { c.pids = append(c.pids, pids...) }
+	return func(c *Config) { c.pids = append(c.pids, pids...) }
 }
-
-// Anonymous omits the host and the processes from the session's file. If the owner
-// dies, such a session always lasts until its TTL has passed.
-func Anonymous() Option { return func(c *config) { c.anonymous = true } }
 
 // InStep makes sessions with the same group and TTL send their heartbeats at the
 // same time, if the clocks of their machines agree. These heartbeats then share a
 // log entry and a sync. Use it for a few sessions that exist together.
-func InStep(group string) Option { return func(c *config) { c.group = group } }
+func InStep(group string) Option { return func(c *Config) { c.group = group } }
 
 // Guarded is for an owner that begins to stop its work up to a third of the TTL
 // before the deadline, as "doozer lock" does with its command. The session sends
 // heartbeats twice as often, which leaves time to outlast the loss of a node.
-func Guarded() Option { return func(c *config) { c.guarded = true } }
+func Guarded() Option { return func(c *Config) { c.guarded = true } }
 
-// EvenIfFull makes Open succeed if the store has no room for the session's file. The
-// session then has no generation until there is room; see Session.Full. Use it for a worker
-// of package queue, which can do jobs meanwhile and so makes room.
-func EvenIfFull() Option { return func(c *config) { c.evenIfFull = true } }
-
-func newConfig(opts []Option) (config, error) {
-	cfg := config{ttl: DefaultTTL, log: slog.New(slog.DiscardHandler), clock: BootTime}
+func newConfig(opts []Option) (Config, error) {
+	cfg := Config{TTL: DefaultTTL, Logger: slog.New(slog.DiscardHandler), clock: bootclock.Now}
 	if inBubble() {
 		began := time.Now()
 		WithClock(func() time.Duration { return time.Since(began) })(&cfg)
@@ -97,12 +76,12 @@ func newConfig(opts []Option) (config, error) {
 	for _, o := range opts {
 		o(&cfg)
 	}
-	if cfg.ttl < MinTTL || cfg.ttl > MaxTTL {
-		return config{}, fmt.Errorf("%w: %v is not between %v and %v", ErrBadTTL, cfg.ttl, MinTTL, MaxTTL)
+	if cfg.TTL < MinTTL || cfg.TTL > MaxTTL {
+		return Config{}, fmt.Errorf("%w: %v is not between %v and %v", ErrBadTTL, cfg.TTL, MinTTL, MaxTTL)
 	}
-	cfg.times = timing.Of(cfg.ttl)
+	cfg.times = timing.Of(cfg.TTL)
 	if cfg.guarded {
-		cfg.times = timing.Guarded(cfg.ttl)
+		cfg.times = timing.Guarded(cfg.TTL)
 	}
 	if cfg.group != "" {
 		cfg.times = cfg.times.InStep()
@@ -111,9 +90,9 @@ func newConfig(opts []Option) (config, error) {
 }
 
 // record returns the content of the session file, except for Beat and Mark.
-func (c *config) record() Record {
-	r := Record{V: recordVersion, TTLms: c.ttl.Milliseconds(), Who: c.who}
-	if c.anonymous {
+func (c *Config) record() Record {
+	r := Record{V: recordVersion, TTLms: c.TTL.Milliseconds(), Who: c.Who}
+	if c.Anonymous {
 		return r
 	}
 	if r.Who == "" && len(os.Args) > 0 {
@@ -130,7 +109,7 @@ func (c *config) record() Record {
 
 // newAlarm returns an alarm for the deadline. The kernel's takes a file descriptor, and a program may
 // have thousands of sessions. So only a guarded session gets it: its owner does little but wait.
-func (c *config) newAlarm() bootclock.Alarm {
+func (c *Config) newAlarm() bootclock.Alarm {
 	if c.guarded && !c.customClock {
 		return bootclock.NewAlarm(c.times.Check)
 	}

@@ -1,4 +1,4 @@
-package session
+package liveness
 
 import (
 	"context"
@@ -42,7 +42,7 @@ func TestSweepOfManyDead(t *testing.T) {
 		for range need.Size(10*sweepConcurrency, 3000) {
 			st.Set(PathOf(randomText()), `{"v":1,"ttl_ms":15000}`)
 		}
-		open(t, st.Client(), TTL(3*time.Minute))
+		open(t, st.Client(), withTTL(3*time.Minute))
 		s := open(t, st.Client())
 		s.AfterSweep("", func(context.Context, Store) error { return nil })
 		synctest.Sleep(sweepInterval*3/2 + 2*DefaultTTL + time.Second)
@@ -58,7 +58,7 @@ func TestSweepsAreShared(t *testing.T) {
 		const sessions = 20
 		var all []*Session
 		for range sessions {
-			all = append(all, open(t, st.Client(), TTL(10*time.Minute)))
+			all = append(all, open(t, st.Client(), withTTL(10*time.Minute)))
 			time.Sleep(10 * time.Second)
 		}
 		var sweeps atomic.Int64
