@@ -66,6 +66,7 @@ func TestDeployment(t *testing.T) {
 			t.Fatalf("the group after %s:\n%s", name, out)
 		}
 	}
+	step("administrators", s.testAdministrators)
 	step("working day", s.testWorkingDay)
 	step("program and alert", s.testProgramAndAlert)
 	step("open nodes stay on loopback", s.testOpenNodes)
@@ -159,6 +160,17 @@ func (s *site) startStorage(t *testing.T) string {
 	h.serve(t, "storage", os.Getenv(rcloneEnv), "serve s3 --addr "+addr+" --auth-key KEY,SECRET /srv/s3")
 	h.await(t, "curl --silent http://"+addr)
 	return "http://" + addr
+}
+
+// testAdministrators checks that each administrator writes under their own name, and that the
+// first key, which goes offline, can revoke one of them.
+func (s *site) testAdministrators(t *testing.T) {
+	h := s.admin
+	h.await(t, "doozer log /ctl/access/archive", " sam ")
+	h.run(t, "doozer -a ~/keys/kim.key access add guest --read /guest --out ~/guest.key")
+	h.await(t, "doozer log /ctl/access/guest", " kim ")
+	h.run(t, "doozer -a ~/keys/admin.key access rm kim && doozer access rm guest")
+	h.await(t, "! doozer -a ~/keys/kim.key access ls", "denied")
 }
 
 // testWorkingDay checks the CI job and the copy of the archive.
