@@ -1,11 +1,13 @@
 package test
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -86,5 +88,52 @@ func TestContents(t *testing.T) {
 		if inManual && name != "README.md" && !strings.Contains(contents, "]("+name+")") {
 			t.Errorf("docs/README.md has no link to %s", name)
 		}
+	}
+}
+
+// TestNamesInArchitecture checks that ARCHITECTURE.md names only source that exists. A file must be
+// a link, which TestLinks checks.
+func TestNamesInArchitecture(t *testing.T) {
+	var (
+		wholeLink  = regexp.MustCompile(`\[([^\]]*)\]\(([^)]*)\)`)
+		sourceFile = regexp.MustCompile(`\b[a-z][\w/]*\.(go|js|py|proto|mk)\b`)
+		directory  = regexp.MustCompile("`([a-z]+(?:/[a-z]+)+)`")
+	)
+	prose := codeBlock.ReplaceAllString(readPage(t, "ARCHITECTURE.md"), "")
+	for _, name := range sourceFile.FindAllString(wholeLink.ReplaceAllString(prose, ""), -1) {
+		t.Errorf("ARCHITECTURE.md names %s without a link to it", name)
+	}
+	for _, m := range wholeLink.FindAllStringSubmatch(prose, -1) {
+		name, target := sourceFile.FindString(m[1]), m[2]
+		if name != "" && !strings.HasSuffix("/"+target, "/"+name) {
+			t.Errorf("ARCHITECTURE.md names %s, but links to %s", name, target)
+		}
+	}
+	for _, m := range directory.FindAllStringSubmatch(prose, -1) {
+		if _, err := os.Stat("../" + m[1]); err != nil {
+			t.Errorf("ARCHITECTURE.md names %s, which does not exist", m[1])
+		}
+	}
+}
+
+// TestRedisFiguresInReadme checks the README's times of a failover against docs/performance.md.
+func TestRedisFiguresInReadme(t *testing.T) {
+	performance := readPage(t, "docs/performance.md")
+	medianMs := func(fault string) int {
+		m := regexp.MustCompile(`\| ` + fault + ` +\| doozer +\| ([\d,]+) /`).FindStringSubmatch(performance)
+		if m == nil {
+			t.Fatalf("docs/performance.md has no outage for %q", fault)
+		}
+		ms, err := strconv.Atoi(strings.ReplaceAll(m[1], ",", ""))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return ms
+	}
+	slowest := max(medianMs("the master hangs"), medianMs("the master's host is cut off"))
+	want := fmt.Sprintf("in %d ms, and a hung server or a dead machine within %g s",
+		medianMs("kill -9 of the master"), float64(slowest)/1000)
+	if readme := strings.Join(strings.Fields(readPage(t, "README.md")), " "); !strings.Contains(readme, want) {
+		t.Errorf("README.md doesn't say that a killed master is replaced %s", want)
 	}
 }
