@@ -40,7 +40,8 @@ type settingState struct {
 	textRev int64                    // rev of the latest text, even if it is invalid; 0 if there is no file
 	invalid string                   // why the latest text is invalid, or empty
 	uses    map[int64]int            // number of running Do calls, by the rev of their value
-	// accepted is a rev at which the store had the last valid text, or no text. It is 0 if there was none.
+	// accepted is a rev at which the flag last had a valid text, or no file. It is 0 if no such rev
+	// is known.
 	accepted int64
 }
 

@@ -196,7 +196,7 @@ func (row *RunRow) isUnused() bool {
 }
 
 // isFailing reports whether the holder's command has failed, and has not run for provingTime since.
-// Before the first restart, the exit status of a running command is that of an earlier holder.
+// Before the first restart, the exit status in the slot belongs to an earlier holder.
 func isFailing(s *runslot.Slot, now time.Time) bool {
 	hasFailed := s.Exit != nil && *s.Exit != 0
 	return hasFailed && (s.State == runslot.Backoff || s.Restarts > 0 && now.Sub(s.Since) < provingTime)

@@ -39,7 +39,8 @@ function allAtOnce(paths) {
   return dir !== '/' && h('p', null, 'To save all at once, edit ', editLink(dir, true), '.')
 }
 
-// leftOutNote names the unsaved changes that a save of some paths leaves out. It returns null if there are none.
+// leftOutNote names the unsaved changes that a save of some paths leaves out.
+// It returns null if the save includes them all.
 /** @param {string[]} saved */
 export function leftOutNote(saved) {
   const others = unsavedPaths(new Set(saved))

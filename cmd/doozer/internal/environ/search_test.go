@@ -87,7 +87,7 @@ type life struct {
 
 	ladder ladder
 	isSent bool
-	// serves is the value with which a process has passed its proof, while it runs.
+	// serves is the value of the running process, once that has passed its proof.
 	serves      string
 	hasLostTurn bool // since it last began one
 
@@ -508,7 +508,7 @@ func (w *world) judgeStop() {
 	}
 }
 
-// judgeEnd checks that a good change has ended everywhere.
+// judgeEnd checks that a good change is complete at every instance.
 func (w *world) judgeEnd() {
 	value := valueOf(w.stored())
 	for _, l := range w.lives() {
