@@ -12,9 +12,6 @@ import (
 	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
-// queueLocks begins the name of the lock at which the workers of a queue wait.
-const queueLocks = "queue/"
-
 // Queue is the state of a queue.
 type Queue struct {
 	Name string `json:"name"`
@@ -45,7 +42,7 @@ func (ps *PinnedStore) Queue(ctx context.Context, name string) (Queue, error) {
 	if len(list) > 0 {
 		q = list[0]
 	}
-	workers, _, err := lockqueue.ReadOrder(ctx, ps, queueLocks+name)
+	workers, _, err := lockqueue.ReadOrder(ctx, ps, livestate.QueueLocks+name)
 	q.Workers = len(workers.Entries)
 	return q, err
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/runslot"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
 const (
@@ -226,5 +227,5 @@ func (ps *PinnedStore) dirToRetire(r *Run) string {
 	if hasOtherLocks || slices.ContainsFunc(r.Rows, func(row RunRow) bool { return row.State == StateDead }) {
 		return lockqueue.ValuePath(r.Name)
 	}
-	return lockqueue.Root + "/" + r.Name
+	return livestate.LockDir + r.Name
 }

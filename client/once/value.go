@@ -63,7 +63,7 @@ func (v *cachedValue) get(ctx context.Context) ([]byte, error) {
 	// Use a hash, because the path may have parts that are not allowed in the name
 	// of a lock.
 	sum := sha256.Sum256([]byte(v.path))
-	name := "once/value/" + hex.EncodeToString(sum[:8])
+	name := lockName("value/" + hex.EncodeToString(sum[:8]))
 	acquire := lock.Acquire
 	if old.Rev != 0 {
 		if v.s.Recall(name) == computing {

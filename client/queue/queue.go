@@ -209,7 +209,7 @@ func (q *Queue) Stats(ctx context.Context) (Stats, error) {
 	var s Stats
 	for dir, n := range map[string]*int{
 		q.dir(Ready): &s.Ready, q.dir(Reserved): &s.Reserved, q.dir(Delayed): &s.Delayed, q.dir(Buried): &s.Buried,
-		lockqueue.Root + "/" + q.lockName() + "/e": &s.Waiting,
+		livestate.EntryDir(q.lockName()): &s.Waiting,
 	} {
 		for _, err := range q.st.Walk(ctx, dir+"/*", client.NoValues(), client.AtRev(rev)) {
 			if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
 // randomPickThreshold is the minimum number of ready jobs at which workers reserve a job
@@ -26,7 +27,7 @@ const randomPickThreshold = 32
 const fullPause = 10 * time.Second
 
 // lockName returns the name of the lock that waiting workers queue for.
-func (q *Queue) lockName() string { return "queue/" + q.name }
+func (q *Queue) lockName() string { return livestate.QueueLocks + q.name }
 
 // Reserve waits for a job and reserves it until the caller calls Done, Release or
 // Bury, or loses the job. The job belongs to the session s. ctx applies only to the

@@ -19,6 +19,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
 // Mode distinguishes the queues of run from those of locks and elections.
@@ -71,9 +72,6 @@ func Path(name string, number int) string {
 	return lockqueue.ValuePath(name) + "/" + strconv.Itoa(number)
 }
 
-// EntryPrefix begins the paths of the entries of a run.
-func EntryPrefix(name string) string { return lockqueue.Root + "/" + name + "/e/" }
-
 // Read returns the slots of a run that have a file, in order. A slot whose file can't be parsed has no
 // holder.
 func Read(ctx context.Context, st liveness.Reader, name string) ([]Slot, error) {
@@ -87,7 +85,7 @@ func ReadAll(ctx context.Context, st liveness.Reader, prefix string) (map[string
 	if prefix == "" {
 		return read(ctx, st, lockqueue.ValuePath("**")+"/*")
 	}
-	return read(ctx, st, lockqueue.Root+"/"+prefix+"/**")
+	return read(ctx, st, livestate.LockDir+prefix+"/**")
 }
 
 func read(ctx context.Context, st liveness.Reader, glob string) (map[string][]Slot, error) {
@@ -96,13 +94,13 @@ func read(ctx context.Context, st liveness.Reader, glob string) (map[string][]Sl
 		if err != nil {
 			return nil, err
 		}
-		name, digits, _ := strings.CutLast(strings.TrimPrefix(f.Path, lockqueue.Root+"/"), "/val/")
+		name, digits, _ := strings.CutLast(strings.TrimPrefix(f.Path, livestate.LockDir), "/val/")
 		number, err := strconv.Atoi(digits)
 		if err != nil || number < 1 || f.Path != Path(name, number) {
 			continue
 		}
 		s := Slot{Number: number, Rev: f.Rev, Since: f.Time}
-		if json.Unmarshal(f.Value, &s.File) != nil || s.V != version || !strings.HasPrefix(s.Entry, EntryPrefix(name)) {
+		if json.Unmarshal(f.Value, &s.File) != nil || s.V != version || !strings.HasPrefix(s.Entry, livestate.EntryDir(name)+"/") {
 			s.File = File{}
 		}
 		byName[name] = append(byName[name], s)

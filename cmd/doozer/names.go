@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 	"github.com/doozer-store/doozer/server/access"
 )
 
@@ -23,8 +24,8 @@ func completeNames(c *cli.Env, root *cobra.Command) {
 	base := func(f client.File) string { return path.Base(f.Path) }
 	identities := c.CompleteName(access.Dir+"/*", base)
 	nodes := c.CompleteName("/ctl/node/*/name", func(f client.File) string { return string(f.Value) })
-	locks := c.CompleteName(lockqueue.Root+"/**/conf", func(f client.File) string {
-		return strings.TrimPrefix(path.Dir(f.Path), lockqueue.Root+"/")
+	locks := c.CompleteName(lockqueue.ConfPath("**"), func(f client.File) string {
+		return strings.TrimPrefix(path.Dir(f.Path), livestate.LockDir)
 	})
 	groups := c.CompleteName(failover.Paths("*").Conf(), func(f client.File) string { return path.Base(path.Dir(f.Path)) })
 	servers := func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/doozer-store/doozer/internal/format/livestate"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -94,7 +95,7 @@ func (r *Rule) grants(l right) bool {
 	case l.word == "session":
 		return r.hasSessions() || writesAll(sessionFiles)
 	case l.word == "lock":
-		all, _ := store.CompileGlob(lockDir + l.arg + "/**") // parseLock has compiled it
+		all, _ := store.CompileGlob(livestate.LockDir + l.arg + "/**") // parseLock has compiled it
 		hasLine := slices.ContainsFunc(r.locks, func(own lockFiles) bool { return own.entries.Covers(l.files) })
 		return hasLine || writesAll(all) && r.grants(right{word: "session"})
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 	"github.com/doozer-store/doozer/internal/timing"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
@@ -93,7 +94,7 @@ func (c *call) acquire() (int, any, error) {
 			if state, _, err := lockqueue.ReadOrder(c.ctx, c.st, c.name); err == nil {
 				c.watchSessions(state.Entries, state.Holders) // if they are dead, a later request succeeds
 			}
-			err = newError(doozerpb.Code_REV_MISMATCH, lockqueue.Root+"/"+c.name+"/conf", "%v", err)
+			err = newError(doozerpb.Code_REV_MISMATCH, lockqueue.ConfPath(c.name), "%v", err)
 		}
 		if err != nil {
 			return t, err
@@ -179,7 +180,7 @@ func (c *call) listQueue() (int, any, error) {
 	if _, err := (lockqueue.Spec{Name: c.name}).EntryPath("", 0); err != nil {
 		return 0, nil, err
 	}
-	if err := c.authorize(ReadDir, lockqueue.Root+"/"+c.name); err != nil {
+	if err := c.authorize(ReadDir, livestate.LockDir+c.name); err != nil {
 		return 0, nil, err
 	}
 	state, _, err := lockqueue.Read(c.ctx, c.st, c.name)

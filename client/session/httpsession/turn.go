@@ -7,6 +7,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -128,7 +129,7 @@ func (c *call) awaitAhead(p entryPosition, deadline time.Time) (int, error) {
 			return len(p.ahead), err
 		}
 	}
-	request := awaitOlder(p.own, lockqueue.Root+"/"+c.name+"/e/*")
+	request := awaitOlder(p.own, livestate.EntryDir(c.name)+"/*")
 	request.AtMost = p.conf.Limit - 1
 	return c.await(request, deadline)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/liveness"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
 // Conf is the configuration of a queue. The first client that uses the queue writes
@@ -33,7 +34,7 @@ func (c Conf) String() string {
 // configuration.
 func (w *waiter) checkConf(ctx context.Context) (client.Cond, []client.Op, error) {
 	if w.cached.rev != 0 && w.cached.conf == w.sp.conf() {
-		return client.Unchanged(w.sp.confPath(), w.cached.rev), nil, nil
+		return client.Unchanged(ConfPath(w.sp.Name), w.cached.rev), nil, nil
 	}
 	cond, ops, err := w.sp.matchConf(ctx, w.st)
 	if errors.Is(err, ErrConf) && w.tidyDead(ctx) {
@@ -61,7 +62,7 @@ func (w *waiter) tidyDead(ctx context.Context) bool {
 // matchConf is checkConf without the cache.
 func (sp *Spec) matchConf(ctx context.Context, st session.Store) (client.Cond, []client.Op, error) {
 	want := sp.conf()
-	path := sp.confPath()
+	path := ConfPath(sp.Name)
 	f, err := st.Get(ctx, path)
 	if errors.Is(err, client.ErrNotExist) {
 		return client.Missing(path), []client.Op{client.SetOp(path, recipe.JSON(want))}, nil
@@ -99,11 +100,14 @@ func ReadConf(ctx context.Context, st session.Store, name string) (Conf, error) 
 	return conf, err
 }
 
+// ConfPath returns the path of a queue's configuration.
+func ConfPath(name string) string { return livestate.LockDir + name + "/conf" }
+
 func readConf(ctx context.Context, st liveness.Reader, name string, opts ...client.ReadOption) (conf Conf, rev int64, err error) {
 	if err := checkName(name); err != nil {
 		return Conf{}, 0, err
 	}
-	f, err := st.Get(ctx, Root+"/"+name+"/conf", opts...)
+	f, err := st.Get(ctx, ConfPath(name), opts...)
 	if err != nil {
 		return Conf{}, 0, err
 	}
@@ -136,7 +140,7 @@ func SetLimit(ctx context.Context, st session.Store, name, mode string, limit in
 			return nil
 		}
 		conf.Limit = limit
-		path := Root + "/" + name + "/conf"
+		path := ConfPath(name)
 		_, err = st.Txn(ctx, client.Txn{
 			If: []client.Cond{client.Unchanged(path, rev)},
 			Do: []client.Op{client.SetOp(path, recipe.JSON(conf))},

@@ -77,7 +77,7 @@ func removeEntry(ctx context.Context, st session.Store, e Entry) error {
 // ahead of a former entry with the given rev. It doesn't read the queue if a live program would
 // stand in the way of that entry anyway.
 func (w *waiter) removeDeadBefore(ctx context.Context, rev int64) error {
-	a, err := w.st.Await(ctx, client.Await{Glob: w.sp.root() + "/e/*", Before: rev})
+	a, err := w.st.Await(ctx, client.Await{Glob: livestate.EntryDir(w.sp.Name) + "/*", Before: rev})
 	if err != nil || a.Older < w.sp.Limit {
 		return err
 	}
@@ -237,7 +237,7 @@ func (s *State) deleteUnused(ctx context.Context, st session.Store, alive map[st
 	if left > 0 || s.Conf.V != entryVersion {
 		return nil
 	}
-	if _, err := st.Get(ctx, Root+"/"+s.Name+"/val"); errors.Is(err, client.ErrIsDir) {
+	if _, err := st.Get(ctx, ValuePath(s.Name)); errors.Is(err, client.ErrIsDir) {
 		return nil // Tidy would keep everything, but even a failed write goes to the log
 	}
 	return Tidy(ctx, st, s.Name)
@@ -248,16 +248,15 @@ func (s *State) deleteUnused(ctx context.Context, st session.Store, alive map[st
 // are files below val, Tidy keeps everything: "doozer run" uses them to show what
 // ran last.
 func Tidy(ctx context.Context, st session.Store, name string) error {
-	root := Root + "/" + name
-	conf, val := root+"/conf", root+"/val"
-	unused := client.Missing(root + "/e") // a directory exists only while it contains files
+	conf, val := ConfPath(name), ValuePath(name)
+	unused := client.Missing(livestate.EntryDir(name)) // a directory exists only while it contains files
 	_, err := st.Txn(ctx, client.Txn{
 		If: []client.Cond{unused, client.Missing(val), client.Exists(conf)},
 		Do: []client.Op{client.DelOp(conf)},
 	})
 	var mismatch *client.RevMismatchError
 	if errors.As(err, &mismatch) && mismatch.Path == val {
-		err = tidyWithValue(ctx, st, root)
+		err = tidyWithValue(ctx, st, name)
 	}
 	if errors.Is(err, client.ErrIsDir) || errors.Is(err, client.ErrRevMismatch) || errors.Is(err, client.ErrNotExist) {
 		return nil
@@ -267,13 +266,13 @@ func Tidy(ctx context.Context, st session.Store, name string) error {
 
 // tidyWithValue is Tidy for a queue whose val exists. It keeps a file that no leader
 // has written, or that has a memo.
-func tidyWithValue(ctx context.Context, st session.Store, root string) error {
-	val, err := st.Get(ctx, root+"/val")
+func tidyWithValue(ctx context.Context, st session.Store, name string) error {
+	val, err := st.Get(ctx, ValuePath(name))
 	if err != nil {
 		return err
 	}
-	conf := root + "/conf"
-	t := client.Txn{If: []client.Cond{client.Missing(root + "/e"), client.Unchanged(val.Path, val.Rev), client.Exists(conf)}}
+	conf := ConfPath(name)
+	t := client.Txn{If: []client.Cond{client.Missing(livestate.EntryDir(name)), client.Unchanged(val.Path, val.Rev), client.Exists(conf)}}
 	if livestate.KindOf(val.Path, val.Value) == livestate.Locks && DecodeMemo(val.Value) == nil {
 		t.Do = append(t.Do, client.DelOp(val.Path))
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/liveness"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
 var (
@@ -65,9 +66,8 @@ func checkLimit(limit int) error {
 	return nil
 }
 
-func (sp *Spec) root() string     { return Root + "/" + sp.Name }
-func (sp *Spec) confPath() string { return sp.root() + "/conf" }
-func (sp *Spec) conf() Conf       { return Conf{V: entryVersion, Mode: sp.Mode, Limit: sp.Limit} }
+func (sp *Spec) root() string { return livestate.LockDir + sp.Name }
+func (sp *Spec) conf() Conf   { return Conf{V: entryVersion, Mode: sp.Mode, Limit: sp.Limit} }
 
 // Enter adds an entry to the queue and waits until it holds the lock. If ctx is
 // done first, Enter withdraws the entry and returns ctx's error. If the session is
@@ -246,7 +246,7 @@ func (w *waiter) create(ctx context.Context) error {
 		first := !w.cached.contended
 		if first {
 			// A directory exists only while it contains files.
-			t.If = append(t.If, client.Missing(w.sp.root()+"/e"))
+			t.If = append(t.If, client.Missing(livestate.EntryDir(w.sp.Name)))
 		}
 		rev, err := w.st.Txn(ctx, t)
 		var mismatch *client.RevMismatchError
@@ -267,7 +267,7 @@ func (w *waiter) create(ctx context.Context) error {
 			return w.awaitGenerationEnd(ctx)
 		case errors.As(err, &mismatch) && mismatch.Path == w.gen.Path():
 			sessionRev = mismatch.Rev // a heartbeat came in between
-		case errors.As(err, &mismatch) && mismatch.Path == w.sp.confPath():
+		case errors.As(err, &mismatch) && mismatch.Path == ConfPath(w.sp.Name):
 			w.cached.rev = 0 // conf has changed, so read it again
 		case errors.Is(err, client.ErrUnknownOutcome):
 			return w.resolveCreation(ctx, err)

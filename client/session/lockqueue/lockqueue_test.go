@@ -9,6 +9,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/internal/recipe"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
 func TestNames(t *testing.T) {
@@ -71,7 +72,7 @@ func TestPartOf(t *testing.T) {
 		"e/x/conf": "e/x conf", "e/x/e/y": "e/x entry", "a/e/x/conf": "a other",
 		"a/conf/x": "a other", "a/e": "a other", "x": " other", "e": " other", "e/x": " other",
 	} {
-		name, what := roleOf(Root + "/" + path)
+		name, what := roleOf(livestate.LockDir + path)
 		if got := name + " " + [...]string{"other", "entry", "conf", "value"}[what]; got != want {
 			t.Errorf("%s: %s, want %s", path, got, want)
 		}

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/doozer-store/doozer/client/session/liveness"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
@@ -23,7 +24,7 @@ type reapKey struct {
 }
 
 func delayedReaperOf(s *liveness.Session) *delayedReaper {
-	return s.Value(Root, func() any {
+	return s.Value(livestate.LockDir, func() any {
 		return &delayedReaper{pending: make(map[reapKey]int64)}
 	}).(*delayedReaper)
 }

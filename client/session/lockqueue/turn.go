@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
 // checkTurn returns a Grant if the entry holds the lock, and otherwise the entries
@@ -60,7 +61,7 @@ func (w *waiter) awaitBriefly(ctx context.Context) (client.Awaited, error) {
 // awaitRequest asks a node to reply when no entry is ahead, or when the duration wait has passed.
 func (w *waiter) awaitRequest(wait time.Duration) client.Await {
 	return client.Await{
-		Glob:   w.sp.root() + "/e/*",
+		Glob:   livestate.EntryDir(w.sp.Name) + "/*",
 		Before: w.entry.Rev,
 		If:     []client.Cond{client.Unchanged(w.entry.Path, w.entry.Rev), client.Exists(w.gen.Path())},
 		For:    wait,

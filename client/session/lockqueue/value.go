@@ -6,6 +6,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
 // The holder of a queue may publish a text in the file val. In an election it is the leader's
@@ -24,7 +25,7 @@ type valueRecord struct {
 }
 
 // ValuePath returns the path of a queue's file val.
-func ValuePath(name string) string { return Root + "/" + name + "/val" }
+func ValuePath(name string) string { return livestate.LockDir + name + "/val" }
 
 // EncodeValue returns the content of that file for the text of the holder with a token.
 func EncodeValue(token int64, text string) []byte {

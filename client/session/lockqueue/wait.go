@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 	"github.com/doozer-store/doozer/internal/timing"
 )
 
@@ -80,7 +81,7 @@ func (w *waiter) watch(ctx context.Context, ahead []Entry) error {
 	glob := next
 	enough := len(ahead) - 1
 	if w.sp.Limit > 1 {
-		glob = w.sp.root() + "/e/*"
+		glob = livestate.EntryDir(w.sp.Name) + "/*"
 		enough = min(enough, w.sp.Limit)
 	}
 	left := map[string]bool{}

@@ -7,8 +7,8 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/rollout"
-	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
 // startupChoices has the settings among which an instance chooses for the first start.
@@ -114,7 +114,7 @@ func (c *command) readLock(ctx context.Context, db *client.Client, s *startupCho
 	if s.proved.has(s.stored.variables) {
 		return
 	}
-	entries, _ := readDir(ctx, db, lockqueue.Root+"/"+c.lock+"/e", latest)
+	entries, _ := readDir(ctx, db, livestate.EntryDir(c.lock), latest)
 	s.isLocked = len(entries) > 0
 	if !s.isLocked && memo.Failed > 0 {
 		s.failed, _ = c.read(ctx, db, memo.Failed, latest)

@@ -9,19 +9,20 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/inspect"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 )
 
 // heldLocks returns the names of the locks that have the entry of a live holder at or below path.
 // It ignores errors, so that a caller who can't read the locks can still delete its files, and it leaves
 // most of --timeout to the deletion.
 func (c *command) heldLocks(ctx context.Context, db *client.Client, path string) []string {
-	rest, ok := strings.CutPrefix(path+"/", lockqueue.Root+"/")
+	rest, ok := strings.CutPrefix(path+"/", livestate.LockDir)
 	if !ok {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout.Limit/4)
 	defer cancel()
-	name, _, _ := strings.Cut(rest, "/e/")
+	name, _, _ := strings.Cut(rest, "/"+livestate.LockEntries+"/")
 	queues, _ := lockqueue.ReadAll(ctx, db, strings.TrimSuffix(name, "/"))
 	held := map[string][]string{} // names by session
 	for _, q := range queues {

@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
@@ -85,7 +86,7 @@ func freeSlot(ctx context.Context, st session.Store, name, own string, last int)
 		}
 	}
 	present := map[string]bool{}
-	for f, err := range st.Walk(ctx, runslot.EntryPrefix(name)+"*", client.NoValues()) {
+	for f, err := range st.Walk(ctx, livestate.EntryDir(name)+"/*", client.NoValues()) {
 		if err != nil {
 			return runslot.Slot{}, err
 		}
