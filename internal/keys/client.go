@@ -7,6 +7,8 @@ import (
 	"fmt"
 
 	"google.golang.org/grpc/credentials"
+
+	"github.com/doozer-store/doozer/internal/format/nodeauthor"
 )
 
 // Client describes an authenticated caller of a node's client port.
@@ -109,7 +111,7 @@ func (k *Keys) setNames(f *File, c *Client, leaf *x509.Certificate) {
 	}
 	for _, host := range k.Hosts {
 		if f.isHost(leaf, host) {
-			c.Admin = "node " + host
+			c.Admin = nodeauthor.Of(host)
 			return
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/format/nodeauthor"
 	"github.com/doozer-store/doozer/internal/sys/wholefile"
 )
 
@@ -134,7 +135,7 @@ func newSigner() (*signer, error) {
 
 func newNode(ca *signer, m Member) (*signer, error) {
 	template := &x509.Certificate{
-		Subject:  pkix.Name{CommonName: "node " + m.Name},
+		Subject:  pkix.Name{CommonName: nodeauthor.Of(m.Name)},
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 		URIs: []*url.URL{nodeURI(m.Name)}, DNSNames: []string{AnyNode},
 	}

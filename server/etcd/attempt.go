@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/etcdapi/mvccpb"
 	"github.com/doozer-store/doozer/internal/format/etcdfile"
+	"github.com/doozer-store/doozer/internal/format/nodeauthor"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/store"
@@ -54,7 +55,7 @@ type change struct {
 type attribution struct{ author, message string }
 
 // author returns the name of this node in the history.
-func (s *Server) author() string { return "node " + s.cfg.Name }
+func (s *Server) author() string { return nodeauthor.Of(s.cfg.Name) }
 
 // errNeedsRoom is the error of an attempt that must drop what it has read, and wait for memory.
 var errNeedsRoom = errors.New("the node has no memory for the response")

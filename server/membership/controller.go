@@ -8,6 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/consensus/members"
+	"github.com/doozer-store/doozer/internal/format/nodeauthor"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/controller"
@@ -81,7 +82,7 @@ func (c *controllerLoop) read() (cluster controller.Cluster) {
 		cluster.RoleCommand = ctl.RoleChanges(st, cluster.Members)
 		nodes = ctl.Nodes(st)
 	})
-	cluster.RoleCommand.Author = "node " + c.id.Name
+	cluster.RoleCommand.Author = nodeauthor.Of(c.id.Name)
 	for _, n := range nodes {
 		if n.IsRemoved(cluster.Members) {
 			continue // package members would add it again

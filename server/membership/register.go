@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/format/nodeauthor"
 	"github.com/doozer-store/doozer/internal/sys/memory"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/store"
@@ -136,7 +137,7 @@ func (r *registrar) raiseLevel(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return r.submit(ctx, "node "+r.id.Name, ctl.RaiseToServed)
+		return r.submit(ctx, nodeauthor.Of(r.id.Name), ctl.RaiseToServed)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -169,7 +170,7 @@ func (r *registrar) configure(ctx context.Context) error {
 // nothing unless this node is a member: a joining node lacks data, so clients should
 // not find its address yet.
 func (r *registrar) publish(ctx context.Context, want map[string]string) error {
-	return r.submit(ctx, "node "+r.id.Name, func(st *store.Store) *store.Command {
+	return r.submit(ctx, nodeauthor.Of(r.id.Name), func(st *store.Store) *store.Command {
 		m := r.consensus.Members() // at least as new as st
 		if !ctl.IsMember(m, r.id.ID) {
 			return &store.Command{}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/format/nodeauthor"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/store"
 )
@@ -73,7 +74,7 @@ func (r *registrar) setUp(ctx context.Context) error {
 		return err
 	}
 	files := r.clusterFiles()
-	return r.submit(ctx, "node "+r.id.Name, func(st *store.Store) *store.Command {
+	return r.submit(ctx, nodeauthor.Of(r.id.Name), func(st *store.Store) *store.Command {
 		cmd := ctl.RoleChanges(st, r.consensus.Members())
 		cmd.Conds = append(cmd.Conds, store.Condition{Path: idFile, Kind: store.Missing})
 		for _, path := range slices.Sorted(maps.Keys(files)) {

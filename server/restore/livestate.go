@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/internal/format/livestate"
+	"github.com/doozer-store/doozer/internal/format/nodeauthor"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -108,6 +109,6 @@ func adjustFiles(st *store.Store, node string, ops ...store.Op) bool {
 
 // applyWrite is like adjustFiles, with another message.
 func applyWrite(st *store.Store, node, message string, ops ...store.Op) bool {
-	c := store.Command{Kind: store.Write, Author: "node " + node, Message: message, Ops: ops}
+	c := store.Command{Kind: store.Write, Author: nodeauthor.Of(node), Message: message, Ops: ops}
 	return st.Replay(st.Rev()+1, time.Now().UnixNano(), &c) == nil
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/format/nodeauthor"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/store"
 )
@@ -33,7 +34,7 @@ func revokeRules(st *store.Store, node string, names []string) error {
 
 // revoke applies op, which deletes or narrows an access rule.
 func revoke(st *store.Store, node string, op store.Op) error {
-	c := store.Command{Kind: store.System, Author: "node " + node, Message: "revoked by the restore", Ops: []store.Op{op}}
+	c := store.Command{Kind: store.System, Author: nodeauthor.Of(node), Message: "revoked by the restore", Ops: []store.Op{op}}
 	if res, _ := st.Apply(st.Index()+1, time.Now().UnixNano(), c.Append(nil)); res.Err != nil {
 		return fmt.Errorf("revoke access in %s: %w", op.Path, res.Err)
 	}

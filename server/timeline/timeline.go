@@ -13,6 +13,7 @@ import (
 
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/consensus/members"
+	"github.com/doozer-store/doozer/internal/format/nodeauthor"
 	"github.com/doozer-store/doozer/proto/peerpb"
 	"github.com/doozer-store/doozer/store"
 )
@@ -146,7 +147,7 @@ func Begin(st *store.Store, name string, o *Origin, now int64) (checkpoint.Meta,
 	}
 	for len(ops) > 0 {
 		n := min(len(ops), store.MaxOps)
-		cmd := store.Command{Kind: store.System, Ops: ops[:n], Author: "node " + name, Message: "the first node of a restored cluster"}
+		cmd := store.Command{Kind: store.System, Ops: ops[:n], Author: nodeauthor.Of(name), Message: "the first node of a restored cluster"}
 		if res, _ := st.Apply(st.Index()+1, now, cmd.Append(nil)); res.Err != nil {
 			return checkpoint.Meta{}, fmt.Errorf("remove the former nodes: %w", res.Err)
 		}
