@@ -13,6 +13,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/client/internal/route"
+	"github.com/doozer-store/doozer/internal/format/errcode"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -20,25 +21,25 @@ import (
 // the error is also ErrUnknownOutcome.
 var (
 	// ErrRevMismatch: a condition failed. The error is a *RevMismatchError.
-	ErrRevMismatch = errors.New("revision mismatch")
+	ErrRevMismatch = errcode.Sentinel(doozerpb.Code_REV_MISMATCH)
 	// ErrNotExist: the file or directory does not exist.
-	ErrNotExist = errors.New("no such file or directory")
+	ErrNotExist = errcode.Sentinel(doozerpb.Code_NOENT)
 	// ErrIsDir: the path is a directory.
-	ErrIsDir = errors.New("is a directory")
+	ErrIsDir = errcode.Sentinel(doozerpb.Code_ISDIR)
 	// ErrNotDir: the path, or a parent of it, is a file.
-	ErrNotDir = errors.New("not a directory")
+	ErrNotDir = errcode.Sentinel(doozerpb.Code_NOTDIR)
 	// ErrBadPath: the path is malformed.
-	ErrBadPath = errors.New("bad path")
+	ErrBadPath = errcode.Sentinel(doozerpb.Code_BAD_PATH)
 	// ErrBadGlob: the glob is malformed or can't match any path.
-	ErrBadGlob = errors.New("bad glob")
+	ErrBadGlob = errcode.Sentinel(doozerpb.Code_BAD_GLOB)
 	// ErrBadRequest: the request is incomplete or contradictory.
-	ErrBadRequest = errors.New("bad request")
+	ErrBadRequest = errcode.Sentinel(doozerpb.Code_BAD_REQUEST)
 	// ErrTooLate: the rev is older than the history. The error is a *TooLateError.
-	ErrTooLate = errors.New("rev is older than the history")
+	ErrTooLate = errcode.Sentinel(doozerpb.Code_TOO_LATE)
 	// ErrTooLarge: a value, list or message exceeds its limit.
-	ErrTooLarge = errors.New("too large")
+	ErrTooLarge = errcode.Sentinel(doozerpb.Code_TOO_LARGE)
 	// ErrReadOnly: the path is reserved for doozer itself.
-	ErrReadOnly = errors.New("read-only path")
+	ErrReadOnly = errcode.Sentinel(doozerpb.Code_READ_ONLY)
 	// ErrDenied: the node does not accept the caller's identity, or does not allow
 	// or support the request.
 	ErrDenied = route.ErrDenied
@@ -49,14 +50,14 @@ var (
 var (
 	// ErrNoQuorum: no reachable node is in contact with a leader that has a
 	// majority.
-	ErrNoQuorum = errors.New("no majority")
+	ErrNoQuorum = errcode.Sentinel(doozerpb.Code_NO_QUORUM)
 	// ErrOverloaded: a queue of the cluster remained full until the deadline.
-	ErrOverloaded = errors.New("overloaded")
+	ErrOverloaded = errcode.Sentinel(doozerpb.Code_OVERLOADED)
 	// ErrStopping: the reachable nodes are shutting down.
-	ErrStopping = errors.New("node is stopping")
+	ErrStopping = errcode.Sentinel(doozerpb.Code_STOPPING)
 	// ErrQuarantined: the reachable nodes serve no requests because their state
 	// differs from that of their peers.
-	ErrQuarantined = errors.New("node is quarantined")
+	ErrQuarantined = errcode.Sentinel(doozerpb.Code_QUARANTINED)
 	// ErrUnreachable: no node responded. Open also returns it.
 	ErrUnreachable = route.ErrUnreachable
 )
@@ -66,11 +67,11 @@ var (
 	// ErrUnknownOutcome: the write may have been applied, or may still be applied.
 	// If the client gave up because of the call's context or deadline, the error
 	// also matches context.Canceled or context.DeadlineExceeded.
-	ErrUnknownOutcome = errors.New("outcome unknown")
+	ErrUnknownOutcome = errcode.Sentinel(doozerpb.Code_UNKNOWN_OUTCOME)
 	// ErrClientExpired: the cluster repeatedly forgot this client's id.
-	ErrClientExpired = errors.New("client id expired")
+	ErrClientExpired = errcode.Sentinel(doozerpb.Code_CLIENT_EXPIRED)
 	// ErrInternal: a bug in a node or in the client.
-	ErrInternal = errors.New("internal error")
+	ErrInternal = errcode.Sentinel(doozerpb.Code_INTERNAL)
 	// ErrWrongCluster: a node of another cluster responded.
 	ErrWrongCluster = route.ErrWrongCluster
 	// ErrReplaced: all addresses of the target have belonged to another cluster for 30 s, as after the
@@ -178,7 +179,7 @@ func (e *TooLateError) Is(target error) bool { return target == ErrTooLate }
 
 // errorOf converts an error that a node returned.
 func errorOf(e *doozerpb.Error) error {
-	sentinel := sentinelOf(e.GetCode())
+	sentinel := errcode.Sentinel(e.GetCode())
 	switch e.GetCode() {
 	case doozerpb.Code_REV_MISMATCH:
 		m := &RevMismatchError{Path: e.GetPath(), Rev: e.GetRev(), Index: int(e.GetIndex())}
@@ -319,36 +320,4 @@ func unknownOutcome(cause, last error) error {
 // checks, because limits can differ between nodes, and access rules can change.
 func outcomeStaysUnknown(err error) bool {
 	return !isAny(err, ErrRevMismatch, ErrNotExist, ErrIsDir, ErrNotDir)
-}
-
-// sentinels has the error for each code. Nothing else maps codes to errors.
-var sentinels = map[doozerpb.Code]error{
-	doozerpb.Code_OK:              nil,
-	doozerpb.Code_REV_MISMATCH:    ErrRevMismatch,
-	doozerpb.Code_NOENT:           ErrNotExist,
-	doozerpb.Code_ISDIR:           ErrIsDir,
-	doozerpb.Code_NOTDIR:          ErrNotDir,
-	doozerpb.Code_BAD_PATH:        ErrBadPath,
-	doozerpb.Code_BAD_GLOB:        ErrBadGlob,
-	doozerpb.Code_BAD_REQUEST:     ErrBadRequest,
-	doozerpb.Code_TOO_LATE:        ErrTooLate,
-	doozerpb.Code_TOO_LARGE:       ErrTooLarge,
-	doozerpb.Code_OVERLOADED:      ErrOverloaded,
-	doozerpb.Code_UNKNOWN_OUTCOME: ErrUnknownOutcome,
-	doozerpb.Code_NO_QUORUM:       ErrNoQuorum,
-	doozerpb.Code_DEADLINE:        context.DeadlineExceeded,
-	doozerpb.Code_CLIENT_EXPIRED:  ErrClientExpired,
-	doozerpb.Code_READ_ONLY:       ErrReadOnly,
-	doozerpb.Code_DENIED:          ErrDenied,
-	doozerpb.Code_STOPPING:        ErrStopping,
-	doozerpb.Code_QUARANTINED:     ErrQuarantined,
-	doozerpb.Code_INTERNAL:        ErrInternal,
-}
-
-// sentinelOf returns the sentinel error for a protocol code.
-func sentinelOf(code doozerpb.Code) error {
-	if err, ok := sentinels[code]; ok {
-		return err
-	}
-	return ErrInternal
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/doozer-store/doozer/internal/format/errcode"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -48,7 +49,7 @@ func TestEveryCodeHasItsError(t *testing.T) {
 			t.Errorf("%s has no row", name)
 			continue
 		}
-		if got := sentinelOf(code); got != want {
+		if got := errcode.Sentinel(code); got != want {
 			t.Errorf("%s is %v, want %v", name, got, want)
 		}
 		if other, ok := used[want]; ok {
@@ -63,7 +64,7 @@ func TestEveryCodeHasItsError(t *testing.T) {
 			t.Errorf("%s becomes %q, which is not %v", name, err, want)
 		}
 	}
-	if sentinelOf(999) != ErrInternal {
+	if errcode.Sentinel(999) != ErrInternal {
 		t.Error("an unknown code is not an internal error")
 	}
 	if err := errorOf(&doozerpb.Error{}); !errors.Is(err, ErrInternal) {

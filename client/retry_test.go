@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
+	"github.com/doozer-store/doozer/internal/format/errcode"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -101,10 +102,10 @@ func TestRejectedAfterApply(t *testing.T) {
 					return fault{refuse: nodeError(code, "")}
 				})
 				_, err := cl.Set(t.Context(), "/x", []byte("1"))
-				if !isAll(err, ErrUnknownOutcome, sentinelOf(code)) || Retryable(err) {
+				if !isAll(err, ErrUnknownOutcome, errcode.Sentinel(code)) || Retryable(err) {
 					t.Errorf("the write was applied, but the error is %v", err)
 				}
-				if _, err := cl.Set(t.Context(), "/x", []byte("2")); !errors.Is(err, sentinelOf(code)) || errors.Is(err, ErrUnknownOutcome) {
+				if _, err := cl.Set(t.Context(), "/x", []byte("2")); !errors.Is(err, errcode.Sentinel(code)) || errors.Is(err, ErrUnknownOutcome) {
 					t.Errorf("the write was rejected at once, but the error is %v", err)
 				}
 			})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/format/errcode"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -58,14 +59,6 @@ func conditionsOf(list []client.Cond) (conds []store.Condition) {
 	return conds
 }
 
-// sentinels maps the store's codes to the errors of package client.
-var sentinels = map[store.Code]error{
-	store.RevMismatch: client.ErrRevMismatch, store.NoEnt: client.ErrNotExist, store.IsDir: client.ErrIsDir,
-	store.NotDir: client.ErrNotDir, store.BadPath: client.ErrBadPath, store.BadGlob: client.ErrBadGlob,
-	store.BadRequest: client.ErrBadRequest, store.TooLate: client.ErrTooLate, store.TooLarge: client.ErrTooLarge,
-	store.ClientExpired: client.ErrClientExpired, store.ReadOnly: client.ErrReadOnly,
-}
-
 // errorOf converts an error, which may come from the store, to the error that a
 // caller of op on path receives.
 func errorOf(op, path string, err error) error {
@@ -93,7 +86,7 @@ func withContext(op, path string, e *store.Error) error {
 
 // reasonOf converts e to an error of package client.
 func reasonOf(e *store.Error) error {
-	sentinel := sentinels[e.Code]
+	sentinel := errcode.Named(e.Code.String())
 	switch e.Code {
 	case store.RevMismatch:
 		m := &client.RevMismatchError{Path: e.Path, Rev: e.Rev, Index: e.Index}
