@@ -1,12 +1,10 @@
 package runner
 
 import (
-	"os"
 	"slices"
 	"syscall"
 	"time"
 
-	"github.com/doozer-store/doozer/cmd/internal/tty"
 	"github.com/doozer-store/doozer/internal/sys/bootclock"
 )
 
@@ -17,16 +15,6 @@ import (
 // waits looks just like a server, so its program must wait for that too.
 //
 // SIGINT goes to the whole group, as Ctrl-C does. Launchers rely on that, and don't forward it.
-
-// ServerSignals returns the signals to forward to a server, besides those of any command. Apache
-// stops at SIGWINCH, and gunicorn adds or removes a worker at the other two. In a terminal they
-// mean something else: a window has a new size, or a background job must wait.
-func ServerSignals() []os.Signal {
-	if tty.IsOpen() {
-		return nil
-	}
-	return []os.Signal{syscall.SIGWINCH, syscall.SIGTTIN, syscall.SIGTTOU}
-}
 
 // termServer sends SIGTERM to a server, and records its workers.
 func (gp *guardProcess) termServer() {
