@@ -16,7 +16,11 @@ import (
 // Rollout returns the instances of 'doozer exec' that use the directory dir or one below it, or all
 // if dir is empty. The history has no reports of instances, so a past PinnedStore has none.
 func (ps *PinnedStore) Rollout(ctx context.Context, dir string) (rollout.Status, error) {
-	return rollout.Read(ctx, ps, dir, ps.now)
+	sessions, err := ps.sessionsWithNotes(ctx)
+	if err != nil {
+		return rollout.Status{}, err
+	}
+	return rollout.Read(ctx, ps, sessions, dir, ps.now)
 }
 
 func (ps *PinnedStore) rolloutProblems(ctx context.Context) ([]Problem, error) {

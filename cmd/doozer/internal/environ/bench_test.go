@@ -114,7 +114,7 @@ func startIdle(b *testing.B, c *testbed.Cluster, n int, dirs func(int) []string)
 func awaitCurrent(b *testing.B, c *testbed.Cluster, n int) {
 	db := c.Client()
 	testbed.Eventually(b, 5*time.Minute, "all instances are current", func() (bool, string) {
-		status, err := rollout.Read(b.Context(), db, "/env", time.Now())
+		status, err := readRollout(b.Context(), db)
 		return status.Count(rollout.Current) == n, fmt.Sprint(summary(status), err)
 	})
 }
