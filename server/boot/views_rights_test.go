@@ -60,7 +60,9 @@ func TestViewsReadOnlyTheirGlobs(t *testing.T) {
 			if err != nil {
 				s.t.Fatal(err)
 			}
-			ps.View(s.t.Context(), view, inspect.Query{Subject: subject})
+			if _, err := ps.View(s.t.Context(), view, inspect.Query{Subject: subject}); err != nil {
+				s.t.Fatal(err)
+			}
 			if reads == 0 {
 				s.t.Errorf("the view %s reads nothing", view)
 			}
