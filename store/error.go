@@ -87,7 +87,6 @@ const (
 	ErrTooLarge      = sentinel(TooLarge)
 	ErrClientExpired = sentinel(ClientExpired)
 	ErrReadOnly      = sentinel(ReadOnly)
-	ErrRulesChanged  = sentinel(RulesChanged)
 	ErrDenied        = sentinel(Denied)
 )
 

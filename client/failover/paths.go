@@ -9,9 +9,6 @@ import (
 // Dir is the directory of all groups.
 const Dir = "/redis"
 
-// NodesGlob matches the files of all nodes of all groups.
-const NodesGlob = Dir + "/*/node/*"
-
 // SecretDir contains the secret of each group, which only the group's agents may
 // read. It is outside Dir because clients read Dir.
 const SecretDir = "/redis-secret"
