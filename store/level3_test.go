@@ -238,8 +238,8 @@ func TestLargestTransaction(t *testing.T) {
 	for i := range MaxTxnParts {
 		c.Ops = append(c.Ops, Op{Path: fmt.Sprint("/d/", i)})
 	}
-	if res, _ := r.apply(c); res.Err == nil || !strings.Contains(res.Err.Msg, "doozer cluster level 3") {
-		t.Errorf("at level 2: %v, want the command that raises the level", res.Err)
+	if res, _ := r.apply(c); res.Err == nil || !strings.Contains(res.Err.Msg, "needs level 3") {
+		t.Errorf("at level 2: %v, want a rejection for the level", res.Err)
 	}
 	r.apply(raiseCommand())
 	if res, events := r.apply(c); res.Err != nil || len(events) != MaxTxnParts {
