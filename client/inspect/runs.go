@@ -82,8 +82,8 @@ func (ps *PinnedStore) Runs(ctx context.Context, name string) (runs []Run, err e
 	}
 	for _, l := range locks {
 		r := Run{Name: l.Name, Count: min(l.Conf.Limit, lockqueue.MaxLimit)}
-		r.addRows(l.Places, slots[l.Name])
-		r.judge(l.Places, ps.now)
+		r.addRows(l.Entries, slots[l.Name])
+		r.judge(l.Entries, ps.now)
 		runs = append(runs, r)
 	}
 	return runs, nil
@@ -185,7 +185,7 @@ func (r *Run) judge(entries []LockEntry, now time.Time) {
 	}
 	r.Stopped = newest.isUnused() && !slices.ContainsFunc(entries, func(e LockEntry) bool { return e.State != StateDead })
 	if !r.Stopped && r.Working+expected+min(standbys, empty) < r.Count {
-		r.Faults = faults[:min(len(faults), maxPlaces)]
+		r.Faults = faults[:min(len(faults), maxEntries)]
 	}
 }
 

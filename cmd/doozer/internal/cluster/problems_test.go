@@ -112,7 +112,7 @@ func TestHeartbeatDuringARead(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Sleep(session.DefaultTTL)
-		if locks, err := m.Locks(t.Context(), "db"); err != nil || locks[0].Places[0].State != inspect.StateHeld {
+		if locks, err := m.Locks(t.Context(), "db"); err != nil || locks[0].Entries[0].State != inspect.StateHeld {
 			t.Errorf("%+v, %v", locks, err)
 		}
 	})

@@ -25,7 +25,7 @@ import (
 
 // claim claims a slot for a holder: its last slot if that is free, otherwise the
 // lowest free slot. It retries while the store is unavailable, until ctx is done.
-// If the place was lost, the error matches session.ErrLost.
+// If the grant was lost, the error matches session.ErrLost.
 func claim(ctx context.Context, st session.Store, name string, p *lockqueue.Grant, last int) (runslot.Slot, error) {
 	for {
 		s, err := freeSlot(ctx, st, name, p.Path(), last)

@@ -33,7 +33,7 @@ import (
 func waitFor(t *testing.T, p *sessiontest.Program, wait time.Duration, opts ...lock.Option) (time.Duration, error) {
 	env := &cli.Env{Subject: "x", Timeout: cli.TimeoutFlag{Limit: 5 * time.Second}}
 	h := &holder{c: &command{env}, wait: wait}
-	h.acquire = func(ctx context.Context, s *session.Session, try bool) (turn, error) {
+	h.acquire = func(ctx context.Context, s *session.Session, try bool) (hold, error) {
 		if try {
 			return lock.Try(ctx, s, "x", opts...)
 		}
@@ -42,7 +42,7 @@ func waitFor(t *testing.T, p *sessiontest.Program, wait time.Duration, opts ...l
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
 	defer cancel()
 	began := time.Now()
-	_, err := h.awaitTurn(ctx, p.Session)
+	_, err := h.awaitHold(ctx, p.Session)
 	return time.Since(began), err
 }
 
@@ -143,14 +143,14 @@ func TestShortWaitFindsLockHeld(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		env := &cli.Env{Subject: "x", Timeout: cli.TimeoutFlag{Limit: 5 * time.Second}}
 		h := &holder{c: &command{env}, wait: time.Millisecond}
-		h.acquire = func(ctx context.Context, _ *session.Session, try bool) (turn, error) {
+		h.acquire = func(ctx context.Context, _ *session.Session, try bool) (hold, error) {
 			if try {
 				return nil, lockqueue.ErrHeld
 			}
 			<-ctx.Done()
 			return nil, client.ErrUnreachable
 		}
-		_, err := h.awaitTurn(t.Context(), sessiontest.Start(t, st).Session)
+		_, err := h.awaitHold(t.Context(), sessiontest.Start(t, st).Session)
 		if fmt.Sprint(err) != "not acquired within 1ms" {
 			t.Error(err)
 		}
@@ -219,10 +219,10 @@ func TestWaitEndsAtFrozenNode(t *testing.T) {
 	// The real verb handles signals, which is impossible in simulated time.
 	register := func(env *cli.Env, root *cobra.Command) {
 		h := &holder{c: &command{env}, ttl: session.DefaultTTL, wait: 3 * time.Second}
-		h.acquire = func(ctx context.Context, s *session.Session, _ bool) (turn, error) { return lock.Acquire(ctx, s, "x") }
+		h.acquire = func(ctx context.Context, s *session.Session, _ bool) (hold, error) { return lock.Acquire(ctx, s, "x") }
 		env.Add(root, cli.Verb{Use: "queue-up", Run: func(ctx context.Context, _ *cobra.Command, _ []string) error {
 			return h.withSession(ctx, nil, func(_ *client.Client, s *session.Session) error {
-				_, err := h.awaitTurn(ctx, s)
+				_, err := h.awaitHold(ctx, s)
 				return err
 			})
 		}})
@@ -304,7 +304,7 @@ func TestWaitEndsInRequest(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		s := sessiontest.Start(t, st).Session
 		h := &holder{c: &command{&cli.Env{Subject: "x"}}, wait: time.Millisecond}
-		h.acquire = func(ctx context.Context, _ *session.Session, try bool) (turn, error) {
+		h.acquire = func(ctx context.Context, _ *session.Session, try bool) (hold, error) {
 			if try {
 				return nil, lockqueue.ErrHeld
 			}
@@ -312,7 +312,7 @@ func TestWaitEndsInRequest(t *testing.T) {
 			return nil, context.DeadlineExceeded
 		}
 		for range 100 { // either timer may fire first
-			if _, err := h.awaitTurn(t.Context(), s); err == nil || err.Error() != h.notAcquired().Error() {
+			if _, err := h.awaitHold(t.Context(), s); err == nil || err.Error() != h.notAcquired().Error() {
 				t.Fatalf("%v, want %v", err, h.notAcquired())
 			}
 		}
@@ -328,7 +328,7 @@ func TestKeepWithoutReply(t *testing.T) {
 			defer cancel()
 			var token int64
 			h := &holder{c: &command{&cli.Env{Subject: "x"}}, keepsLock: true}
-			h.acquire = func(ctx context.Context, s *session.Session, _ bool) (turn, error) {
+			h.acquire = func(ctx context.Context, s *session.Session, _ bool) (hold, error) {
 				held, err := lock.Try(ctx, s, "x")
 				if err != nil {
 					t.Fatal(err)
@@ -338,7 +338,7 @@ func TestKeepWithoutReply(t *testing.T) {
 				time.AfterFunc(interruptAfter, cancel)
 				return held, nil
 			}
-			_, err := h.runInTurn(ctx, p.Session)
+			_, err := h.runWithHold(ctx, p.Session)
 			if !errors.Is(err, client.ErrUnknownOutcome) || !strings.HasSuffix(cli.ErrorText(err), fmt.Sprint("--break ", token)) {
 				t.Errorf("interrupted after %v: %v; want an unknown outcome and the token %d", interruptAfter, err, token)
 			}
