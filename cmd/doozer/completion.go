@@ -11,8 +11,8 @@ import (
 // addCompletion adds the verb completion, which prints the scripts that cobra
 // generates. Those scripts run the hidden verb __complete, which gets paths from
 // Env.CompletePath, and names from Env.CompleteName.
-func addCompletion(c *cli.Env, root *cobra.Command) {
-	cmd := c.Add(root, cli.Verb{
+func addCompletion(env *cli.Env, root *cobra.Command) {
+	cmd := env.Add(root, cli.Verb{
 		Use:   "completion bash|zsh|fish|powershell",
 		Short: "Print a completion script for a shell",
 		Long: `Completion prints a script that makes a shell complete commands and flags. It
@@ -28,13 +28,13 @@ identities, rings, Redis groups and their servers.`,
 		Run: func(_ context.Context, _ *cobra.Command, args []string) error {
 			switch args[0] {
 			case "bash":
-				return root.GenBashCompletionV2(c.Stdout, true)
+				return root.GenBashCompletionV2(env.Stdout, true)
 			case "zsh":
-				return root.GenZshCompletion(c.Stdout)
+				return root.GenZshCompletion(env.Stdout)
 			case "fish":
-				return root.GenFishCompletion(c.Stdout, true)
+				return root.GenFishCompletion(env.Stdout, true)
 			case "powershell":
-				return root.GenPowerShellCompletionWithDesc(c.Stdout)
+				return root.GenPowerShellCompletionWithDesc(env.Stdout)
 			}
 			return cli.Usagef("unknown shell %q: use bash, zsh, fish or powershell", args[0])
 		},

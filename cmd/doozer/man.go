@@ -13,8 +13,8 @@ import (
 )
 
 // addMan adds the verb man, which 'make dist' runs to write the manual pages.
-func addMan(c *cli.Env, root *cobra.Command) {
-	c.Add(root, cli.Verb{
+func addMan(env *cli.Env, root *cobra.Command) {
+	env.Add(root, cli.Verb{
 		Use: "man DIR", Short: "Write the manual pages to a directory", Args: cli.Args("DIR"), Exit: cli.ExitPlain,
 		Run: func(_ context.Context, cmd *cobra.Command, args []string) error {
 			root.RemoveCommand(cmd)

@@ -20,17 +20,17 @@ import (
 //
 // Cobra never frees a flag that has a completion. So all of them are registered here, and not in
 // the packages of the verbs, which the life test runs for weeks in one process.
-func completeNames(c *cli.Env, root *cobra.Command) {
+func completeNames(env *cli.Env, root *cobra.Command) {
 	base := func(f client.File) string { return path.Base(f.Path) }
-	identities := c.CompleteName(access.Dir+"/*", base)
-	nodes := c.CompleteName("/ctl/node/*/name", func(f client.File) string { return string(f.Value) })
-	locks := c.CompleteName(lockqueue.ConfPath("**"), func(f client.File) string {
+	identities := env.CompleteName(access.Dir+"/*", base)
+	nodes := env.CompleteName("/ctl/node/*/name", func(f client.File) string { return string(f.Value) })
+	locks := env.CompleteName(lockqueue.ConfPath("**"), func(f client.File) string {
 		return strings.TrimPrefix(path.Dir(f.Path), livestate.LockDir)
 	})
-	groups := c.CompleteName(failover.Paths("*").Conf(), func(f client.File) string { return path.Base(path.Dir(f.Path)) })
+	groups := env.CompleteName(failover.Paths("*").Conf(), func(f client.File) string { return path.Base(path.Dir(f.Path)) })
 	servers := func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 		group := cmp.Or(cmd.Flag("group").Value.String(), "*")
-		return c.CompleteName(failover.Paths(group).Node("*"), base)(cmd, args, typed)
+		return env.CompleteName(failover.Paths(group).Node("*"), base)(cmd, args, typed)
 	}
 
 	for verbs, complete := range map[string]cobra.CompletionFunc{
@@ -38,7 +38,7 @@ func completeNames(c *cli.Env, root *cobra.Command) {
 		"cluster remove, cluster cancel":     cli.CompleteArgs(1, nodes),
 		"cluster swap":                       cli.CompleteArgs(2, nodes),
 		"access add, access show, access rm": cli.CompleteArgs(1, identities),
-		"access can":                         c.CompletePathArgs(cli.CompleteArgs(1, identities)),
+		"access can":                         env.CompletePathArgs(cli.CompleteArgs(1, identities)),
 		"redis promote, redis remove":        cli.CompleteArgs(1, servers),
 	} {
 		for verb := range strings.SplitSeq(verbs, ", ") {
@@ -47,7 +47,7 @@ func completeNames(c *cli.Env, root *cobra.Command) {
 	}
 	for verb, flags := range map[string]string{"access add": "read write except", "load": "under"} {
 		for flag := range strings.FieldsSeq(flags) {
-			_ = find(root, verb).RegisterFlagCompletionFunc(flag, c.CompletePath)
+			_ = find(root, verb).RegisterFlagCompletionFunc(flag, env.CompletePath)
 		}
 	}
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"text", "json"}, cobra.ShellCompDirectiveNoFileComp))

@@ -24,7 +24,7 @@ func ChangeKind(before, after *client.File) string {
 }
 
 // PrintChange prints a line with the ChangeKind and the path.
-func (c *Env) PrintChange(before, after *client.File) error {
+func (e *Env) PrintChange(before, after *client.File) error {
 	f, color := after, Yellow
 	switch {
 	case before == nil:
@@ -32,7 +32,7 @@ func (c *Env) PrintChange(before, after *client.File) error {
 	case after == nil:
 		f, color = before, Red
 	}
-	return c.PrintLine(color, ChangeKind(before, after)+" "+f.Path)
+	return e.PrintLine(color, ChangeKind(before, after)+" "+f.Path)
 }
 
 // Unified returns a unified diff, or one line if a version is not text. A missing version is

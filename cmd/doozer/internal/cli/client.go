@@ -13,23 +13,23 @@ import (
 )
 
 // WithClient runs fn with a client of the store. --timeout limits the whole call.
-func (c *Env) WithClient(ctx context.Context, fn func(ctx context.Context, db *client.Client) error, opts ...client.Option) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout.Limit)
+func (e *Env) WithClient(ctx context.Context, fn func(ctx context.Context, db *client.Client) error, opts ...client.Option) error {
+	ctx, cancel := context.WithTimeout(ctx, e.Timeout.Limit)
 	defer cancel()
-	return c.WithCalls(ctx, fn, opts...)
+	return e.WithCalls(ctx, fn, opts...)
 }
 
 // WithCalls is like WithClient, but --timeout limits each call instead of all calls
 // together.
-func (c *Env) WithCalls(ctx context.Context, fn func(ctx context.Context, db *client.Client) error, opts ...client.Option) error {
-	opening, cancel := context.WithTimeout(ctx, c.Timeout.Limit)
+func (e *Env) WithCalls(ctx context.Context, fn func(ctx context.Context, db *client.Client) error, opts ...client.Option) error {
+	opening, cancel := context.WithTimeout(ctx, e.Timeout.Limit)
 	defer cancel()
-	db, err := client.Open(opening, c.URI, c.clientOptions(opts...)...)
+	db, err := client.Open(opening, e.URI, e.clientOptions(opts...)...)
 	if err != nil {
 		return err
 	}
 	defer db.Close()
-	if err := c.checkSubject(ctx, db); err != nil {
+	if err := e.checkSubject(ctx, db); err != nil {
 		return err
 	}
 	return fn(ctx, db)
@@ -38,39 +38,39 @@ func (c *Env) WithCalls(ctx context.Context, fn func(ctx context.Context, db *cl
 // WithUnbounded is like WithClient, but for verbs that wait for changes. They also
 // wait until the store is reachable, because they may be started while the machine
 // boots. --timeout limits them only if the user set it.
-func (c *Env) WithUnbounded(ctx context.Context, fn func(ctx context.Context, db *client.Client) error, opts ...client.Option) error {
-	ctx, cancel := c.IfTimeoutGiven(ctx)
+func (e *Env) WithUnbounded(ctx context.Context, fn func(ctx context.Context, db *client.Client) error, opts ...client.Option) error {
+	ctx, cancel := e.IfTimeoutGiven(ctx)
 	defer cancel()
 	var db *client.Client
-	err := c.UntilReachable(ctx, func() (err error) {
-		db, err = client.Open(ctx, c.URI, c.clientOptions(opts...)...)
+	err := e.UntilReachable(ctx, func() (err error) {
+		db, err = client.Open(ctx, e.URI, e.clientOptions(opts...)...)
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	defer db.Close()
-	c.Monitor(db)
-	if err := c.checkSubject(ctx, db); err != nil {
+	e.Monitor(db)
+	if err := e.checkSubject(ctx, db); err != nil {
 		return err
 	}
 	return fn(ctx, db)
 }
 
 // IfTimeoutGiven returns a context that --timeout limits only if the user set it.
-func (c *Env) IfTimeoutGiven(ctx context.Context) (context.Context, context.CancelFunc) {
-	if c.Timeout.Given {
-		return context.WithTimeout(ctx, c.Timeout.Limit)
+func (e *Env) IfTimeoutGiven(ctx context.Context) (context.Context, context.CancelFunc) {
+	if e.Timeout.Given {
+		return context.WithTimeout(ctx, e.Timeout.Limit)
 	}
 	return context.WithCancel(ctx)
 }
 
 // OpenOther returns a client of a second store. target has the format of -a, and
 // flag is the flag that it came from.
-func (c *Env) OpenOther(ctx context.Context, flag, target string) (*client.Client, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout.Limit)
+func (e *Env) OpenOther(ctx context.Context, flag, target string) (*client.Client, error) {
+	ctx, cancel := context.WithTimeout(ctx, e.Timeout.Limit)
 	defer cancel()
-	db, err := client.Open(ctx, withPorts(target), c.clientOptions()...)
+	db, err := client.Open(ctx, withPorts(target), e.clientOptions()...)
 	if errors.Is(err, client.ErrBadTarget) {
 		return nil, Usagef("%s %s: %s", flag, target, ErrorText(err))
 	}
@@ -82,15 +82,15 @@ func (c *Env) OpenOther(ctx context.Context, flag, target string) (*client.Clien
 
 // clientOptions adds the options that all clients have. Requests to a single node
 // go to the node that the user named.
-func (c *Env) clientOptions(opts ...client.Option) []client.Option {
-	return append(append(opts, client.WithTimeout(c.Timeout.Limit), client.WithTargetFirst()), c.Options...)
+func (e *Env) clientOptions(opts ...client.Option) []client.Option {
+	return append(append(opts, client.WithTimeout(e.Timeout.Limit), client.WithTargetFirst()), e.Options...)
 }
 
 // Open is like client.Open for the store of this invocation. --timeout limits each call.
-func (c *Env) Open(ctx context.Context, opts ...client.Option) (*client.Client, error) {
-	db, err := client.Open(ctx, c.URI, append(append(opts, client.WithTimeout(c.Timeout.Limit)), c.Options...)...)
+func (e *Env) Open(ctx context.Context, opts ...client.Option) (*client.Client, error) {
+	db, err := client.Open(ctx, e.URI, append(append(opts, client.WithTimeout(e.Timeout.Limit)), e.Options...)...)
 	if err == nil {
-		c.Monitor(db)
+		e.Monitor(db)
 	}
 	return db, err
 }
@@ -98,20 +98,20 @@ func (c *Env) Open(ctx context.Context, opts ...client.Option) (*client.Client, 
 // OpenSession opens a client and a session, which the caller must close. For each of
 // them, it waits up to wait for a store that is not reachable. A negative wait means
 // until ctx is done. It calls QueueLog.
-func (c *Env) OpenSession(ctx context.Context, wait time.Duration, opts ...session.Option) (db *client.Client, s *session.Session, err error) {
-	c.QueueLog()
+func (e *Env) OpenSession(ctx context.Context, wait time.Duration, opts ...session.Option) (db *client.Client, s *session.Session, err error) {
+	e.QueueLog()
 	retry := func(open func() error) error {
 		if wait == 0 {
 			return open()
 		}
 		if wait < 0 {
-			return c.UntilReachable(ctx, open)
+			return e.UntilReachable(ctx, open)
 		}
 		limited, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
-		return c.UntilReachable(limited, open)
+		return e.UntilReachable(limited, open)
 	}
-	if err := retry(func() error { db, err = c.Open(ctx); return err }); err != nil {
+	if err := retry(func() error { db, err = e.Open(ctx); return err }); err != nil {
 		return nil, nil, err
 	}
 	if err := retry(func() error { s, err = session.Open(ctx, db, opts...); return err }); err != nil {
@@ -125,14 +125,14 @@ func (c *Env) OpenSession(ctx context.Context, wait time.Duration, opts ...sessi
 // unreachable store, or ctx is done. After waitNoticeDelay it prints the reason on
 // stderr, and again whenever the reason changes, unless Monitor has reported the outage.
 // If ctx reaches its deadline, UntilReachable returns the last error of fn.
-func (c *Env) UntilReachable(ctx context.Context, fn func() error) error {
+func (e *Env) UntilReachable(ctx context.Context, fn func() error) error {
 	retry := backoff.Backoff{Min: RetryPause, Max: MaxRetryPause}
 	reported := ""
 	began := time.Now()
 	for {
 		err := fn()
 		if err == nil && reported != "" {
-			c.EndOutage(storeIsBack)
+			e.EndOutage(storeIsBack)
 		}
 		if err == nil || ctx.Err() != nil || !IsUnreachable(err) {
 			return err
@@ -140,9 +140,9 @@ func (c *Env) UntilReachable(ctx context.Context, fn func() error) error {
 		switch text := ErrorText(err); {
 		case text == reported || time.Since(began) < waitNoticeDelay:
 		case reported != "":
-			c.printOutage(text + waitingForStore)
+			e.printOutage(text + waitingForStore)
 			reported = text
-		case c.BeginOutage(text + waitingForStore):
+		case e.BeginOutage(text + waitingForStore):
 			reported = text
 		}
 		if sleep.For(ctx, retry.Fail()) != nil {

@@ -25,35 +25,35 @@ func (c Color) paint(text string) string {
 }
 
 // hasColor reports whether output to stream is in color.
-func (c *Env) hasColor(stream io.Writer) bool {
-	wanted := c.Format == FormatText && c.Getenv("NO_COLOR") == "" && c.Getenv("TERM") != "dumb"
+func (e *Env) hasColor(stream io.Writer) bool {
+	wanted := e.Format == FormatText && e.Getenv("NO_COLOR") == "" && e.Getenv("TERM") != "dumb"
 	return wanted && IsTerminal(stream)
 }
 
 // PrintLine writes text and a newline to Stdout. On a terminal, the text is in color.
-func (c *Env) PrintLine(color Color, text string) error {
-	if c.terminal == nil || color == "" || !c.hasColor(c.Out) {
-		_, err := c.Stdout.WriteString(text + "\n")
+func (e *Env) PrintLine(color Color, text string) error {
+	if e.terminal == nil || color == "" || !e.hasColor(e.Out) {
+		_, err := e.Stdout.WriteString(text + "\n")
 		return err
 	}
 	// Codes in Stdout would be escaped like those in values, so the terminal adds them.
-	if err := c.Stdout.Flush(); err != nil {
+	if err := e.Stdout.Flush(); err != nil {
 		return err
 	}
-	c.terminal.color = color
-	_, err := io.WriteString(c.terminal, text)
-	c.terminal.color = ""
+	e.terminal.color = color
+	_, err := io.WriteString(e.terminal, text)
+	e.terminal.color = ""
 	if err != nil {
 		return err
 	}
-	return c.Stdout.WriteByte('\n')
+	return e.Stdout.WriteByte('\n')
 }
 
 // PrintDiff writes a unified diff to Stdout.
-func (c *Env) PrintDiff(diff string) error {
+func (e *Env) PrintDiff(diff string) error {
 	colors := map[byte]Color{'-': Red, '+': Green, '@': Cyan}
 	for line := range strings.Lines(diff) {
-		if err := c.PrintLine(colors[line[0]], strings.TrimSuffix(line, "\n")); err != nil {
+		if err := e.PrintLine(colors[line[0]], strings.TrimSuffix(line, "\n")); err != nil {
 			return err
 		}
 	}

@@ -24,8 +24,8 @@ func (f *ConfirmFlags) Add(cmd *cobra.Command) {
 
 // Confirm returns an error unless the user wants to change what, such as "3 rules". It asks
 // if the flags don't decide and stdin is a terminal.
-func (c *Env) Confirm(ctx context.Context, f ConfirmFlags, what string) error {
-	if err := c.Stdout.Flush(); err != nil {
+func (e *Env) Confirm(ctx context.Context, f ConfirmFlags, what string) error {
+	if err := e.Stdout.Flush(); err != nil {
 		// A plain EPIPE would count as success.
 		return Exit(StatusError, fmt.Errorf("nothing was changed, because the changes can't be printed: %v", err))
 	}
@@ -34,18 +34,18 @@ func (c *Env) Confirm(ctx context.Context, f ConfirmFlags, what string) error {
 		return Exit(StatusCondition, fmt.Errorf("would change %s", what))
 	case f.Yes:
 		return nil
-	case !IsTerminal(c.Stdin):
+	case !IsTerminal(e.Stdin):
 		return Exit(StatusCondition, fmt.Errorf("nothing was changed: add --yes to change %s", what))
 	}
-	return c.Ask(ctx, "Change "+what+"?")
+	return e.Ask(ctx, "Change "+what+"?")
 }
 
 // Ask returns an error unless the user answers the question with yes. Stdin must be a terminal.
-func (c *Env) Ask(ctx context.Context, question string) error {
-	fmt.Fprintf(c.Stderr, "%s [y/N] ", Escape(question))
+func (e *Env) Ask(ctx context.Context, question string) error {
+	fmt.Fprintf(e.Stderr, "%s [y/N] ", Escape(question))
 	answers := make(chan string, 1)
 	go func() { // nobody waits for it, because a read of stdin can't be interrupted
-		line, _ := bufio.NewReader(c.Stdin).ReadString('\n')
+		line, _ := bufio.NewReader(e.Stdin).ReadString('\n')
 		answers <- strings.ToLower(strings.TrimSpace(line))
 	}()
 	select {

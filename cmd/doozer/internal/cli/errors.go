@@ -84,34 +84,34 @@ var errNoVerb = Usagef("")
 //     rejection.
 //   - An interrupt is reported as such, unless it interrupted a write. Then the
 //     unknown outcome of the write matters more.
-func (c *Env) describe(err error) (text string, status int) {
+func (e *Env) describe(err error) (text string, status int) {
 	var usage *UsageError
 	var mismatch *client.RevMismatchError
 	var exit *ExitError
 	text = ErrorText(err)
 	switch {
 	case errors.As(err, &exit) && errors.Is(err, client.ErrUnreachable):
-		return text + c.remedy(err), exit.status
+		return text + e.remedy(err), exit.status
 	case errors.As(err, &exit):
 		return exit.Error(), exit.status
 	case errors.As(err, &usage):
 		return usage.Error(), StatusUsage
-	case errors.Is(err, client.ErrBadTarget) && c.URI == withPorts(c.Getenv("DOOZER_URI")):
+	case errors.Is(err, client.ErrBadTarget) && e.URI == withPorts(e.Getenv("DOOZER_URI")):
 		return text + " (from DOOZER_URI)", StatusUsage
 	case errors.Is(err, client.ErrBadTarget):
 		return text, StatusUsage
 	case errors.As(err, &mismatch):
-		return c.mismatch(mismatch), StatusCondition
+		return e.mismatch(mismatch), StatusCondition
 	case errors.Is(err, client.ErrRevMismatch):
 		return text, StatusCondition
 	case errors.Is(err, client.ErrNotExist):
 		return text, StatusNoFile
 	case errors.Is(err, client.ErrDenied):
-		return c.deniedPath(err) + text + c.remedy(err), StatusError
+		return e.deniedPath(err) + text + e.remedy(err), StatusError
 	case errors.Is(err, context.Canceled) && !errors.Is(err, client.ErrUnknownOutcome):
 		return "interrupted", StatusError
 	}
-	return text + c.remedy(err), StatusError
+	return text + e.remedy(err), StatusError
 }
 
 // ErrorText returns the text of err without the operation and path that the client
@@ -126,31 +126,31 @@ func ErrorText(err error) string {
 // deniedPath returns the path that was denied, unless the line already begins with
 // it. A verb for a lock or a service uses several paths, and the user needs to know
 // which one the access rule lacks.
-func (c *Env) deniedPath(err error) string {
+func (e *Env) deniedPath(err error) string {
 	op, ok := errors.AsType[*client.OpError](err)
-	if !ok || op.Path == "" || op.Path == c.Subject {
+	if !ok || op.Path == "" || op.Path == e.Subject {
 		return ""
 	}
 	return op.Path + ": "
 }
 
 // mismatch names the condition that failed, because a transaction may have many.
-func (c *Env) mismatch(e *client.RevMismatchError) string {
+func (e *Env) mismatch(m *client.RevMismatchError) string {
 	what := "the condition failed"
-	if e.Path != "" && e.Path != c.Subject {
-		what = "the condition on " + e.Path + " failed"
+	if m.Path != "" && m.Path != e.Subject {
+		what = "the condition on " + m.Path + " failed"
 	}
-	if e.Rev == 0 {
+	if m.Rev == 0 {
 		return what + ": there is no file"
 	}
-	return fmt.Sprintf("%s: the file is at rev %d", what, e.Rev)
+	return fmt.Sprintf("%s: the file is at rev %d", what, m.Rev)
 }
 
 // remedy returns advice to append to the text of err, or "". The client guarantees
 // that a failed write changed nothing, unless the error is ErrUnknownOutcome.
 // ErrNoQuorum is more specific than the timeout at which it was noticed, so it
 // comes first.
-func (c *Env) remedy(err error) string {
+func (e *Env) remedy(err error) string {
 	switch {
 	case errors.Is(err, client.ErrUnknownOutcome):
 		return "; check the result before you retry"
@@ -158,9 +158,9 @@ func (c *Env) remedy(err error) string {
 		return "" // a node has responded, so the address is right
 	case errors.Is(err, client.ErrUnreachable):
 		return "; check that doozerd is running and that -a or DOOZER_URI has its address"
-	case errors.Is(err, client.ErrNoQuorum) && c.Writes:
+	case errors.Is(err, client.ErrNoQuorum) && e.Writes:
 		return "; nothing was changed; see 'doozer status'"
-	case errors.Is(err, client.ErrNoQuorum) && c.verb != nil && c.verb.Flags().Changed("local"):
+	case errors.Is(err, client.ErrNoQuorum) && e.verb != nil && e.verb.Flags().Changed("local"):
 		return "; see 'doozer status'"
 	case errors.Is(err, client.ErrNoQuorum):
 		return "; see 'doozer status', or read from one node with --local (get, stat, ls, find, log, rev, dump, backup)"
@@ -169,23 +169,23 @@ func (c *Env) remedy(err error) string {
 	case errors.Is(err, client.ErrIsDir):
 		return "; 'doozer ls' lists it"
 	case errors.Is(err, client.ErrBadPath), errors.Is(err, client.ErrBadGlob):
-		return c.pathRemedy(err)
-	case errors.Is(err, client.ErrNotDir) && c.Writes:
+		return e.pathRemedy(err)
+	case errors.Is(err, client.ErrNotDir) && e.Writes:
 		return ": a parent directory in this path is a file"
 	case errors.Is(err, client.ErrNotDir):
 		return "; see 'doozer stat'"
 	case errors.Is(err, client.ErrTooLate):
 		return "; 'doozer log' shows the history that is kept"
-	case errors.Is(err, context.DeadlineExceeded) && c.Writes:
-		return fmt.Sprintf("; nothing was changed; --timeout is %s", c.Timeout.Limit)
+	case errors.Is(err, context.DeadlineExceeded) && e.Writes:
+		return fmt.Sprintf("; nothing was changed; --timeout is %s", e.Timeout.Limit)
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Sprintf("; --timeout is %s", c.Timeout.Limit)
+		return fmt.Sprintf("; --timeout is %s", e.Timeout.Limit)
 	}
 	return ""
 }
 
 // pathRemedy returns advice to append to an error about a malformed path or glob.
-func (c *Env) pathRemedy(err error) string {
+func (e *Env) pathRemedy(err error) string {
 	var op *client.OpError
 	if !errors.As(err, &op) || op.Op == "txn" { // its text already names the path
 		return ""
@@ -199,7 +199,7 @@ func (c *Env) pathRemedy(err error) string {
 		return "; " + useGlob(path)
 	case len(path) > 1 && strings.HasSuffix(path, "/"):
 		return "; leave out the slash at its end"
-	case strings.ContainsAny(path, "*?") && !c.Writes:
+	case strings.ContainsAny(path, "*?") && !e.Writes:
 		return "; to match files, use 'doozer find'"
 	}
 	return ""

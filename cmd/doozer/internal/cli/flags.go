@@ -192,11 +192,11 @@ func (a *LocalRead) Note(h client.Header) {
 }
 
 // ReportAge prints the age of the data of a local read to stderr.
-func (c *Env) ReportAge(a *LocalRead) *LocalJSON {
+func (e *Env) ReportAge(a *LocalRead) *LocalJSON {
 	h := a.header
 	if h == nil {
 		return nil
 	}
-	fmt.Fprintf(c.Stderr, "local read: node %d, rev %d, age %s\n", h.Node, h.Rev, DurationText(h.Age))
+	fmt.Fprintf(e.Stderr, "local read: node %d, rev %d, age %s\n", h.Node, h.Rev, DurationText(h.Age))
 	return &LocalJSON{Node: h.Node, Rev: h.Rev, AgeMS: h.Age.Milliseconds()}
 }

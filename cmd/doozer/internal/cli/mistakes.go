@@ -112,7 +112,7 @@ func UnknownVerbOf(group *cobra.Command, given []string) error {
 }
 
 // flagError adds a hint to an error of the flag parser.
-func (c *Env) flagError(cmd *cobra.Command, err error) error {
+func (e *Env) flagError(cmd *cobra.Command, err error) error {
 	if args := cmd.Flags().Args(); !cmd.HasParent() && len(args) > 0 {
 		return unknownVerb(cmd, args)
 	}
@@ -123,10 +123,10 @@ func (c *Env) flagError(cmd *cobra.Command, err error) error {
 	word, hint := "--"+unknown.GetSpecifiedName(), ""
 	if short := unknown.GetSpecifiedShortnames(); short != "" { // pflag parses -recurse as -r -e -c ...
 		word, hint = "-"+short, " (put a value that begins with '-' after '--')"
-		if i := slices.IndexFunc(c.Args, func(arg string) bool {
+		if i := slices.IndexFunc(e.Args, func(arg string) bool {
 			return arg != word && strings.HasSuffix(arg, short) && strings.HasPrefix(arg, "-")
 		}); i >= 0 {
-			word = c.Args[i]
+			word = e.Args[i]
 		}
 	}
 	name, _, _ := strings.Cut(strings.TrimLeft(word, "-"), "=")

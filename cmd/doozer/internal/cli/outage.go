@@ -31,8 +31,8 @@ type outageState struct {
 }
 
 // runMonitored runs a verb. If a monitor has stopped it, the result is the monitor's error.
-func (c *Env) runMonitored(ctx context.Context, verb func(context.Context) error) error {
-	o := &c.outages
+func (e *Env) runMonitored(ctx context.Context, verb func(context.Context) error) error {
+	o := &e.outages
 	ctx, o.stopVerb = context.WithCancelCause(ctx)
 	o.ctx = ctx
 	o.replaced, o.markReplaced = context.WithCancel(context.Background())
@@ -48,20 +48,20 @@ func (c *Env) runMonitored(ctx context.Context, verb func(context.Context) error
 // Monitor prints a line when db has had no node for outageDelay, and another when it has one again.
 // If the store was replaced, it cancels the verb's context, and the verb fails with that error.
 // Open, OpenSession and WithUnbounded call it. It ends when db is closed.
-func (c *Env) Monitor(db *client.Client) {
-	if o := &c.outages; o.ctx != nil { // the shell's completion runs no verb
-		o.wg.Go(func() { c.monitor(o.ctx, db) })
+func (e *Env) Monitor(db *client.Client) {
+	if o := &e.outages; o.ctx != nil { // the shell's completion runs no verb
+		o.wg.Go(func() { e.monitor(o.ctx, db) })
 	}
 }
 
 // OutlastReplacement lets the verb continue if the store is replaced. Monitor then only prints a line.
 // The result is done from then on, so that the verb can decide what becomes of its command.
-func (c *Env) OutlastReplacement() (replaced context.Context) {
-	c.outages.verbOutlasts.Store(true)
-	return c.outages.replaced
+func (e *Env) OutlastReplacement() (replaced context.Context) {
+	e.outages.verbOutlasts.Store(true)
+	return e.outages.replaced
 }
 
-func (c *Env) monitor(ctx context.Context, db *client.Client) {
+func (e *Env) monitor(ctx context.Context, db *client.Client) {
 	served := time.Now()          // when db last had a node
 	last := client.ErrUnreachable // the verb may have waited for its first node
 	for {
@@ -72,18 +72,18 @@ func (c *Env) monitor(ctx context.Context, db *client.Client) {
 			return
 		case err == nil:
 			if last != nil {
-				c.EndOutage(storeIsBack)
+				e.EndOutage(storeIsBack)
 			}
 			_ = db.AwaitOutage(ctx) // the next look tells what it is
 			served = time.Now()
-		case isReplaced && !c.outages.verbOutlasts.Load():
-			c.outages.stopVerb(err)
+		case isReplaced && !e.outages.verbOutlasts.Load():
+			e.outages.stopVerb(err)
 		case isReplaced && !errors.Is(last, client.ErrReplaced):
-			c.outages.isReported.Store(true)
-			c.printOutage(ErrorText(err))
-			c.outages.markReplaced()
+			e.outages.isReported.Store(true)
+			e.printOutage(ErrorText(err))
+			e.outages.markReplaced()
 		case time.Since(served) >= outageDelay:
-			c.BeginOutage(ErrorText(err) + waitingForStore)
+			e.BeginOutage(ErrorText(err) + waitingForStore)
 		}
 		last = err
 		if sleep.For(ctx, outagePoll) != nil {
@@ -100,26 +100,26 @@ const (
 
 // BeginOutage prints text, unless a line about the current outage was printed already. It reports
 // whether it has printed text.
-func (c *Env) BeginOutage(text string) bool {
-	isNew := !c.outages.isReported.Swap(true)
+func (e *Env) BeginOutage(text string) bool {
+	isNew := !e.outages.isReported.Swap(true)
 	if isNew {
-		c.printOutage(text)
+		e.printOutage(text)
 	}
 	return isNew
 }
 
 // EndOutage prints text if BeginOutage has printed a line since the last call.
-func (c *Env) EndOutage(text string) {
-	if c.outages.isReported.Swap(false) {
-		c.printOutage(text)
+func (e *Env) EndOutage(text string) {
+	if e.outages.isReported.Swap(false) {
+		e.printOutage(text)
 	}
 }
 
 // printOutage prints a line in the format of the verb's other lines.
-func (c *Env) printOutage(text string) {
-	if log := c.outages.log; log != nil {
+func (e *Env) printOutage(text string) {
+	if log := e.outages.log; log != nil {
 		log.Warn(text)
 		return
 	}
-	c.Warn(text)
+	e.Warn(text)
 }

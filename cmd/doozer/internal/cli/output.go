@@ -49,8 +49,8 @@ func Stamp(t time.Time) string {
 
 // Stamp is like the function Stamp, but on a terminal it uses the local zone. A time without a zone
 // is local, so people can then paste any part of it.
-func (c *Env) Stamp(t time.Time) string {
-	if t.IsZero() || !IsTerminal(c.Out) {
+func (e *Env) Stamp(t time.Time) string {
+	if t.IsZero() || !IsTerminal(e.Out) {
 		return Stamp(t)
 	}
 	return t.Local().Format(time.RFC3339)
@@ -218,8 +218,8 @@ type List struct {
 }
 
 // NewList returns a list with the columns of NewTable.
-func (c *Env) NewList(headings ...string) *List {
-	return &List{env: c, table: NewTable(c.Stdout, headings...)}
+func (e *Env) NewList(headings ...string) *List {
+	return &List{env: e, table: NewTable(e.Stdout, headings...)}
 }
 
 // Add prints obj as JSON, or cells as a row.
@@ -251,8 +251,8 @@ type Progress struct {
 
 // NewProgress returns a Progress. prints reports whether the verb writes results to
 // stdout at the same time.
-func (c *Env) NewProgress(prints bool) *Progress {
-	return &Progress{env: c, quiet: !IsTerminal(c.Stderr) || prints && IsTerminal(c.Out), last: time.Now()}
+func (e *Env) NewProgress(prints bool) *Progress {
+	return &Progress{env: e, quiet: !IsTerminal(e.Stderr) || prints && IsTerminal(e.Out), last: time.Now()}
 }
 
 // Show updates the line, but at most once per progressEvery. It calls text only if

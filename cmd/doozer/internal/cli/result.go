@@ -27,25 +27,25 @@ type RevsJSON struct {
 
 // PrintResult prints the summary on stderr, and the last rev on stdout. If printing fails, the
 // error still reports that the write succeeded.
-func (c *Env) PrintResult(r Result) error {
+func (e *Env) PrintResult(r Result) error {
 	revs := RevsJSON{Revs: []int64{}}
 	if len(r.Revs) > 0 {
 		revs = RevsJSON{r.Revs[len(r.Revs)-1], r.Revs}
-		c.ChangeMade = fmt.Sprintf("the change was made, at rev %d", revs.Rev)
+		e.ChangeMade = fmt.Sprintf("the change was made, at rev %d", revs.Rev)
 	}
 	switch {
 	case len(r.Revs) == 0:
-		c.Warn(cmp.Or(r.Summary, NothingToChange))
+		e.Warn(cmp.Or(r.Summary, NothingToChange))
 	case r.Summary != "" && r.Undo != "":
-		c.Warn(r.Summary + "; to undo this, run: " + r.Undo)
+		e.Warn(r.Summary + "; to undo this, run: " + r.Undo)
 	case r.Summary != "":
-		c.Warn(r.Summary)
+		e.Warn(r.Summary)
 	}
 	switch {
-	case c.Format == FormatJSON && r.JSON != nil:
-		return PrintJSON(c.Stdout, r.JSON(revs))
-	case c.Format == FormatJSON, len(r.Revs) > 0:
-		return c.Print(strconv.FormatInt(revs.Rev, 10), revs)
+	case e.Format == FormatJSON && r.JSON != nil:
+		return PrintJSON(e.Stdout, r.JSON(revs))
+	case e.Format == FormatJSON, len(r.Revs) > 0:
+		return e.Print(strconv.FormatInt(revs.Rev, 10), revs)
 	}
 	return nil
 }
@@ -55,4 +55,4 @@ func (c *Env) PrintResult(r Result) error {
 const NothingToChange = "nothing to change"
 
 // PrintRev prints the result of a single write.
-func (c *Env) PrintRev(rev int64) error { return c.PrintResult(Result{Revs: []int64{rev}}) }
+func (e *Env) PrintRev(rev int64) error { return e.PrintResult(Result{Revs: []int64{rev}}) }

@@ -15,6 +15,6 @@ func (e SignalError) Error() string { return e.Signal.String() + " signal receiv
 func (e SignalError) Unwrap() error { return context.Canceled }
 
 // IsInterrupted reports whether SIGINT has canceled the context of Run. Any goroutine may call it.
-func (c *Env) IsInterrupted() bool {
-	return errors.Is(context.Cause(c.invocation), SignalError{os.Interrupt})
+func (e *Env) IsInterrupted() bool {
+	return errors.Is(context.Cause(e.invocation), SignalError{os.Interrupt})
 }

@@ -52,25 +52,25 @@ func (t *terminalWriter) Write(p []byte) (int, error) {
 
 // ClearScreen makes the next output replace what a terminal shows. It does nothing if
 // stdout is not a terminal, or with -o json.
-func (c *Env) ClearScreen() {
-	if c.terminal != nil && c.Format == FormatText {
-		c.terminal.clear = true
+func (e *Env) ClearScreen() {
+	if e.terminal != nil && e.Format == FormatText {
+		e.terminal.clear = true
 	}
 }
 
 // PrintValue prints the one value that the user has asked for. Unlike Stdout, it leaves
 // control codes unchanged on a terminal.
-func (c *Env) PrintValue(value []byte) error {
-	if err := c.Stdout.Flush(); err != nil || len(value) == 0 {
+func (e *Env) PrintValue(value []byte) error {
+	if err := e.Stdout.Flush(); err != nil || len(value) == 0 {
 		return err
 	}
-	_, err := c.Out.Write(value)
+	_, err := e.Out.Write(value)
 	return err
 }
 
 // Width returns the number of columns of stdout, or 0 if it is not a terminal.
-func (c *Env) Width() int {
-	columns, ok := terminalWidth(c.Out)
+func (e *Env) Width() int {
+	columns, ok := terminalWidth(e.Out)
 	if !ok {
 		return 0
 	}
@@ -78,10 +78,10 @@ func (c *Env) Width() int {
 }
 
 // PrintWrapped is like PrintLine, but on a terminal it breaks a long line between words.
-func (c *Env) PrintWrapped(color Color, text string) error {
-	width := c.Width()
+func (e *Env) PrintWrapped(color Color, text string) error {
+	width := e.Width()
 	if width == 0 {
-		return c.PrintLine(color, text)
+		return e.PrintLine(color, text)
 	}
 	var lines []string
 	for word := range strings.SplitSeq(text, " ") {
@@ -95,5 +95,5 @@ func (c *Env) PrintWrapped(color Color, text string) error {
 			lines = append(lines, "  "+word)
 		}
 	}
-	return c.PrintLine(color, strings.Join(lines, "\n"))
+	return e.PrintLine(color, strings.Join(lines, "\n"))
 }

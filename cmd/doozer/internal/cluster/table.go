@@ -12,18 +12,18 @@ import (
 )
 
 // print writes the summary, a row for each node, and the warnings.
-func (h *health) print(c *cli.Env) error {
-	for _, line := range h.summary(c.Width()) {
-		if err := c.PrintWrapped(h.color(), line); err != nil {
+func (h *health) print(env *cli.Env) error {
+	for _, line := range h.summary(env.Width()) {
+		if err := env.PrintWrapped(h.color(), line); err != nil {
 			return err
 		}
 	}
-	fmt.Fprintln(c.Stdout)
-	t := cli.NewTable(c.Stdout, ">ID", "NAME", "ROLE", "ADDRESS", ">REV", ">LAG", ">AGE", ">DB", ">LOG", ">FREE", "VERSION", "REACHABLE")
+	fmt.Fprintln(env.Stdout)
+	t := cli.NewTable(env.Stdout, ">ID", "NAME", "ROLE", "ADDRESS", ">REV", ">LAG", ">AGE", ">DB", ">LOG", ">FREE", "VERSION", "REACHABLE")
 	var problems []string
 	for _, n := range h.nodes {
 		reachable, note := h.reachability(n)
-		if note != "" && c.Width() > 0 {
+		if note != "" && env.Width() > 0 {
 			problems = append(problems, h.problem(n, note))
 			note = ""
 		}
@@ -31,14 +31,14 @@ func (h *health) print(c *cli.Env) error {
 	}
 	if !h.wide {
 		t.Omit("FREE") // scripts count the columns
-		t.Fit(c.Width(), "LOG", "DB", "VERSION", "AGE", "ADDRESS")
+		t.Fit(env.Width(), "LOG", "DB", "VERSION", "AGE", "ADDRESS")
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
 	for _, text := range append(problems, h.warnings()...) {
-		fmt.Fprintln(c.Stdout)
-		if err := c.PrintWrapped(cli.Yellow, text); err != nil {
+		fmt.Fprintln(env.Stdout)
+		if err := env.PrintWrapped(cli.Yellow, text); err != nil {
 			return err
 		}
 	}
