@@ -258,7 +258,7 @@ func (*timelineError) Error() string { return "the store was restored from a bac
 
 // protoErrorIn returns the protocol error that a gRPC error carries, or nil.
 func protoErrorIn(err error) *doozerpb.Error {
-	if r := (*protoError)(nil); errors.As(err, &r) {
+	if r, ok := errors.AsType[*protoError](err); ok {
 		return r.e
 	}
 	s, ok := status.FromError(err)

@@ -89,8 +89,7 @@ func TestNodesWords(t *testing.T) {
 
 func TestTypedErrors(t *testing.T) {
 	err := fmt.Errorf("x: %w", errorOf(&doozerpb.Error{Code: doozerpb.Code_TOO_LATE, Rev: 7}))
-	var late *TooLateError
-	if !errors.As(err, &late) || late.Oldest != 7 {
+	if late, ok := errors.AsType[*TooLateError](err); !ok || late.Oldest != 7 {
 		t.Errorf("%v", err)
 	}
 	err = unknownOutcome(context.Canceled, ErrNoQuorum)

@@ -306,8 +306,7 @@ func TestWait(t *testing.T) {
 		}
 		c.set(func() { c.oldest = rev })
 		_, err := cl.Wait(t.Context(), "/x", 1)
-		var late *TooLateError
-		if !errors.As(err, &late) || late.Oldest != rev {
+		if late, ok := errors.AsType[*TooLateError](err); !ok || late.Oldest != rev {
 			t.Errorf("wait = %v", err)
 		}
 	})

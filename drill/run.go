@@ -206,9 +206,8 @@ func (s *series) runDrill(ctx context.Context, d Drill, number int, seed uint64)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		var invalid invalidRunError
-		switch {
-		case errors.As(err, &invalid):
+		switch invalid, isInvalid := errors.AsType[invalidRunError](err); {
+		case isInvalid:
 			s.report.Invalid = append(s.report.Invalid, Skip{d.Name, invalid.why})
 			if try < attempts {
 				os.RemoveAll(dir)

@@ -324,12 +324,11 @@ func (w *watcherPool) record(r *rand.Rand, cl *client.Client, rec recording, opt
 	defer watch.Close()
 	for {
 		e, err := watch.Next(nextCtx)
-		var late *client.TooLateError
-		switch {
+		switch late, isLate := errors.AsType[*client.TooLateError](err); {
 		case err == nil:
 			rec.Items = append(rec.Items, check.Item{Event: testbed.EventOf(e), More: e.More})
 			continue
-		case errors.As(err, &late):
+		case isLate:
 			rec.TooLate = late.Oldest
 		case done:
 		case ctx.Err() != nil:

@@ -228,8 +228,8 @@ func TestRestoreRefuses(t *testing.T) {
 	s := sampleStore(t).s
 	d := snapshot(t, s)
 	for _, r := range []Restore{{Rev: s.Oldest() - 1}, {Rev: s.Rev() + 1}, {Time: 1}} {
-		var reach *ReachError
-		if _, err := d.restored(t, r); !errors.As(err, &reach) || reach.Rev != s.Rev() || reach.Oldest != s.Oldest() {
+		_, err := d.restored(t, r)
+		if reach, ok := errors.AsType[*ReachError](err); !ok || reach.Rev != s.Rev() || reach.Oldest != s.Oldest() {
 			t.Errorf("%+v: %v", r, err)
 		}
 	}

@@ -65,7 +65,7 @@ func errorOf(op, path string, err error) error {
 	if err == nil {
 		return nil
 	}
-	if e := (*store.Error)(nil); errors.As(err, &e) {
+	if e, ok := errors.AsType[*store.Error](err); ok {
 		err = withContext(op, path, e)
 	}
 	return &client.OpError{Op: op, Path: path, Err: err}

@@ -58,6 +58,6 @@ func catchDamage(path string, fn func() error) (err error) {
 // never counts as a full disk, whatever its reason; bbolt returns it as a plain
 // errno.
 func diskFull(err error) bool {
-	var p *fs.PathError
-	return errors.As(err, &p) && p.Op == "write" && wholefile.NoRoom(p.Err)
+	p, ok := errors.AsType[*fs.PathError](err)
+	return ok && p.Op == "write" && wholefile.NoRoom(p.Err)
 }

@@ -51,7 +51,7 @@ func (t *Transport) refusal(h *peerpb.Hello, err error) error {
 		t.c.Logger.Warn("peer refused", "peer", from, "name", name, "err", err, "times", times)
 	})
 	own := &peerpb.Refusal{ClusterId: t.c.ClusterID(), Incarnation: t.c.Incarnation, Founded: t.c.RunHistory().GetFounded(), Epoch: t.c.Epoch()}
-	if run := (*MissingRunError)(nil); errors.As(err, &run) {
+	if run, ok := errors.AsType[*MissingRunError](err); ok {
 		own.Run, own.RunId = run.Number, run.ID
 	}
 	s := status.New(codes.FailedPrecondition, err.Error())

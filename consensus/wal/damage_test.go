@@ -50,8 +50,8 @@ func (b *closedLog) outcome(t *testing.T, fs *faultfs.MemFS) (string, *wal.Corru
 	t.Helper()
 	l, err := wal.Open(small(fs))
 	if err != nil {
-		var damage *wal.CorruptError
-		if !errors.As(err, &damage) {
+		damage, ok := errors.AsType[*wal.CorruptError](err)
+		if !ok {
 			t.Fatalf("open: %v", err)
 		}
 		if damage.Segment == "" || damage.Offset < 0 || damage.Reason == "" || damage.Error() == "" {
@@ -228,8 +228,7 @@ func TestAnUnsyncedGroupMayTearAnywhere(t *testing.T) {
 		})
 		l, err := wal.Open(small(torn))
 		if lost == 0 {
-			var damage *wal.CorruptError
-			if !errors.As(err, &damage) || damage.Offset != extents[0][0] {
+			if damage, ok := errors.AsType[*wal.CorruptError](err); !ok || damage.Offset != extents[0][0] {
 				t.Errorf("the synced batch is lost: %v", err)
 			}
 			continue
@@ -249,8 +248,8 @@ func TestAnUnsyncedGroupMayTearAnywhere(t *testing.T) {
 			clear(d[extents[lost][0]:extents[lost][1]])
 			return d
 		})
-		var damage *wal.CorruptError
-		if _, err := wal.Open(small(torn)); !errors.As(err, &damage) || damage.Offset != extents[lost][0] {
+		_, err := wal.Open(small(torn))
+		if damage, ok := errors.AsType[*wal.CorruptError](err); !ok || damage.Offset != extents[lost][0] {
 			t.Errorf("batch %d lost: %v", lost+1, err)
 		}
 	}
@@ -274,8 +273,8 @@ func TestFlippedBitBesideZeroData(t *testing.T) {
 	flipped := replaced(t, fs, name, func(d []byte) []byte { d[at+1200] ^= 1; return d })
 	flipped2 := replaced(t, fs, name, func(d []byte) []byte { d[at+wal.BatchHeaderLen+3] ^= 1; return d })
 	for _, fs := range []*faultfs.MemFS{flipped, flipped2} {
-		var damage *wal.CorruptError
-		if _, err := wal.Open(small(fs)); !errors.As(err, &damage) || damage.Offset != at {
+		_, err := wal.Open(small(fs))
+		if damage, ok := errors.AsType[*wal.CorruptError](err); !ok || damage.Offset != at {
 			t.Errorf("got %v", err)
 		}
 	}
@@ -292,8 +291,8 @@ func TestAnEntryChangedUnderARunningLogIsNotReturned(t *testing.T) {
 	must(t, err)
 	_, err = f.WriteAt([]byte("XX"), 512+900) // inside entry 2
 	must(t, err)
-	var damage *wal.CorruptError
-	if _, err := l.Entries(1, 4, 1<<20); !errors.As(err, &damage) || !strings.Contains(damage.Reason, "entry 2") {
+	_, err = l.Entries(1, 4, 1<<20)
+	if damage, ok := errors.AsType[*wal.CorruptError](err); !ok || !strings.Contains(damage.Reason, "entry 2") {
 		t.Errorf("got %v", err)
 	}
 	if got, err := l.Entries(1, 2, 1<<20); err != nil || len(got) != 1 {
@@ -361,8 +360,8 @@ func TestTheOnlySegmentIsWiped(t *testing.T) {
 	must(t, l.Close())
 	name := fs.Files()[0]
 	wiped := replaced(t, fs, name, func(d []byte) []byte { clear(d[512:]); return d })
-	var damage *wal.CorruptError
-	if _, err := wal.Open(small(wiped)); !errors.As(err, &damage) || damage.Offset != 512 || damage.Segment != filepath.Base(name) {
+	_, err := wal.Open(small(wiped))
+	if damage, ok := errors.AsType[*wal.CorruptError](err); !ok || damage.Offset != 512 || damage.Segment != filepath.Base(name) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -382,8 +381,8 @@ func TestTheVouchingHeaderIsDamagedToo(t *testing.T) {
 	must(t, err)
 	x := wal.Batches(data)
 	damaged := replaced(t, fs, name, func(d []byte) []byte { clear(d[x[0][0]+700 : x[1][0]+60]); return d })
-	var damage *wal.CorruptError
-	if _, err := wal.Open(small(damaged)); !errors.As(err, &damage) || damage.Offset != x[0][0] {
+	_, err = wal.Open(small(damaged))
+	if damage, ok := errors.AsType[*wal.CorruptError](err); !ok || damage.Offset != x[0][0] {
 		t.Errorf("got %v", err)
 	}
 }

@@ -41,8 +41,7 @@ func FuzzDecode(f *testing.F) {
 func checkReopen(t *testing.T, fs *faultfs.MemFS) {
 	l, err := wal.Open(small(fs))
 	if err != nil {
-		var damage *wal.CorruptError
-		if !errors.As(err, &damage) && !errors.Is(err, wal.ErrForeign) && !errors.Is(err, wal.ErrNewerFormat) {
+		if _, ok := errors.AsType[*wal.CorruptError](err); !ok && !errors.Is(err, wal.ErrForeign) && !errors.Is(err, wal.ErrNewerFormat) {
 			t.Fatalf("unexpected error: %v", err)
 		}
 		return

@@ -112,8 +112,7 @@ func TestPowerCutThatTearsSectors(t *testing.T) {
 				l, err := wal.Open(small(torn))
 				if err != nil {
 					refused++
-					var damage *wal.CorruptError
-					if !errors.As(err, &damage) || damage.Segment == "" {
+					if damage, ok := errors.AsType[*wal.CorruptError](err); !ok || damage.Segment == "" {
 						t.Fatalf("seed %d, cut %d, crash %d: %v", seed, cut, crash, err)
 					}
 					continue

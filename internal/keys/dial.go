@@ -76,7 +76,7 @@ func (d dialer) ClientHandshake(ctx context.Context, authority string, raw net.C
 	if d.plain != nil {
 		d.plain.Store(true)
 	}
-	if errors.As(err, new(tls.RecordHeaderError)) {
+	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
 		err = errors.New("the node has no key: start it with --node FILE, or connect without a key")
 	}
 	return nil, nil, err

@@ -53,8 +53,8 @@ func (r *refusalTracker) accepted(id uint64) {
 }
 
 func (r *refusalTracker) add(id uint64, reason error) {
-	var e *transport.RefusedError
-	if !errors.As(reason, &e) {
+	e, ok := errors.AsType[*transport.RefusedError](reason)
+	if !ok {
 		e = &transport.RefusedError{Reason: reason.Error()}
 	}
 	if r.rivals.self().RefusedByNewer(e.By) {

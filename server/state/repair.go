@@ -19,7 +19,7 @@ func verifyReads(db DB, onDamage func(error)) {
 
 // markDamage adds consensus.ErrDamaged to an error that reports damage of the database.
 func markDamage(err error) error {
-	if errors.As(err, new(*checkpoint.CorruptError)) {
+	if _, ok := errors.AsType[*checkpoint.CorruptError](err); ok {
 		return fmt.Errorf("%w: %w", consensus.ErrDamaged, err)
 	}
 	return err

@@ -73,9 +73,8 @@ var errTooLate = errors.New("watch: the history no longer has the next change fo
 
 // toError converts an error of start or catchUp to one for the caller.
 func (w *watcher) toError(err error) *doozerpb.Error {
-	var sent *wireError
-	switch {
-	case errors.As(err, &sent):
+	switch sent, isSent := errors.AsType[*wireError](err); {
+	case isSent:
 		return sent.e
 	case errors.Is(err, errTooLate):
 		e := wire.Errorf(doozerpb.Code_TOO_LATE, "the history no longer has all changes after rev %d", w.cursor)

@@ -53,7 +53,7 @@ func TestAllowPlainWithoutALPN(t *testing.T) {
 	if err == nil {
 		c.Close()
 	}
-	if !errors.As(err, new(tls.RecordHeaderError)) {
+	if _, ok := errors.AsType[tls.RecordHeaderError](err); !ok {
 		t.Errorf("Dial = %v, want the error for a port without TLS", err)
 	}
 }

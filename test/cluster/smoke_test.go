@@ -22,8 +22,8 @@ func useClient(t *testing.T, cl *client.Client, prefix string) {
 	})
 	rev := mustSet(t, cl, prefix+"/a", "one", client.IfMissing())
 	mustGet(t, cl, prefix+"/a", "one")
-	var mismatch *client.RevMismatchError
-	if _, err := cl.Set(within(t, testbed.RecoverLimit), prefix+"/a", nil, client.IfMissing()); !errors.As(err, &mismatch) || mismatch.Rev != rev {
+	_, err := cl.Set(within(t, testbed.RecoverLimit), prefix+"/a", nil, client.IfMissing())
+	if mismatch, ok := errors.AsType[*client.RevMismatchError](err); !ok || mismatch.Rev != rev {
 		t.Errorf("set if missing of a file at rev %d: %v", rev, err)
 	}
 	next := mustSet(t, cl, prefix+"/a", "two", client.IfRev(rev))

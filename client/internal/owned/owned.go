@@ -108,15 +108,14 @@ func (f *File) create(ctx context.Context, value []byte) error {
 			If: []client.Cond{client.Unchanged(f.gen.Path(), sessionRev), client.Missing(f.Path)},
 			Do: []client.Op{client.SetOp(f.Path, value)},
 		})
-		var mismatch *client.RevMismatchError
-		switch {
+		switch mismatch, isMismatch := errors.AsType[*client.RevMismatchError](err); {
 		case err == nil:
 			f.Rev = rev
 			return nil
-		case errors.As(err, &mismatch) && mismatch.Path == f.gen.Path() && mismatch.Rev != 0:
+		case isMismatch && mismatch.Path == f.gen.Path() && mismatch.Rev != 0:
 			sessionRev = mismatch.Rev // a heartbeat came in between
 			continue
-		case errors.As(err, &mismatch) && mismatch.Path == f.gen.Path():
+		case isMismatch && mismatch.Path == f.gen.Path():
 			f.gen.RequestHeartbeat()
 			select {
 			case <-f.gen.Dead():

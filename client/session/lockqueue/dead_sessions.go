@@ -254,8 +254,7 @@ func Tidy(ctx context.Context, st session.Store, name string) error {
 		If: []client.Cond{unused, client.Missing(val), client.Exists(conf)},
 		Do: []client.Op{client.DelOp(conf)},
 	})
-	var mismatch *client.RevMismatchError
-	if errors.As(err, &mismatch) && mismatch.Path == val {
+	if mismatch, ok := errors.AsType[*client.RevMismatchError](err); ok && mismatch.Path == val {
 		err = tidyWithValue(ctx, st, name)
 	}
 	if errors.Is(err, client.ErrIsDir) || errors.Is(err, client.ErrRevMismatch) || errors.Is(err, client.ErrNotExist) {

@@ -249,8 +249,7 @@ func (w *waiter) create(ctx context.Context) error {
 			t.If = append(t.If, client.Missing(livestate.EntryDir(w.sp.Name)))
 		}
 		rev, err := w.st.Txn(ctx, t)
-		var mismatch *client.RevMismatchError
-		switch {
+		switch mismatch, isMismatch := errors.AsType[*client.RevMismatchError](err); {
 		case err == nil:
 			w.entry.Rev = rev
 			w.justCreated = true
@@ -263,11 +262,11 @@ func (w *waiter) create(ctx context.Context) error {
 			return nil
 		case first && errors.Is(err, client.ErrIsDir):
 			w.cached.contended = true
-		case errors.As(err, &mismatch) && mismatch.Path == w.gen.Path() && mismatch.Rev == 0:
+		case isMismatch && mismatch.Path == w.gen.Path() && mismatch.Rev == 0:
 			return w.awaitGenerationEnd(ctx)
-		case errors.As(err, &mismatch) && mismatch.Path == w.gen.Path():
+		case isMismatch && mismatch.Path == w.gen.Path():
 			sessionRev = mismatch.Rev // a heartbeat came in between
-		case errors.As(err, &mismatch) && mismatch.Path == ConfPath(w.sp.Name):
+		case isMismatch && mismatch.Path == ConfPath(w.sp.Name):
 			w.cached.rev = 0 // conf has changed, so read it again
 		case errors.Is(err, client.ErrUnknownOutcome):
 			return w.resolveCreation(ctx, err)

@@ -133,8 +133,8 @@ const example = `{"if": [{"path": "/a", "rev": 7}], "do": [{"set": "/a", "value"
 
 // typeError describes a wrong type or an unknown member in JSON terms.
 func typeError(err error) error {
-	var wrong *json.UnmarshalTypeError
-	if !errors.As(err, &wrong) {
+	wrong, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	if !ok {
 		if strings.HasPrefix(err.Error(), "json: unknown field") { // the error has no type of its own
 			return fmt.Errorf("%w: a transaction has conditions in if, and set and del in do: %s", err, example)
 		}

@@ -123,13 +123,12 @@ var errTooLong = errors.New("the object has more than " + cli.Size(cli.MaxInput)
 
 // jsonError adds the line to a JSON error. It leaves io.EOF unchanged.
 func (dr *dumpReader) jsonError(err error) error {
-	var syntax *jsontext.SyntacticError
-	switch {
+	switch syntax, isSyntax := errors.AsType[*jsontext.SyntacticError](err); {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return fmt.Errorf("line %d: %w", dr.in.last(), errTruncated)
 	case errors.Is(err, errTooLong):
 		return fmt.Errorf("line %d: %w", dr.in.lineAt(dr.badValueOffset()+1), errTooLong)
-	case errors.As(err, &syntax):
+	case isSyntax:
 		return fmt.Errorf("line %d is not JSON: %w", dr.in.lineAt(dr.badValueOffset()+1), syntax.Err)
 	}
 	return cmp.Or(errors.Unwrap(err), err) // the decoder wraps the errors of its reader
@@ -159,11 +158,10 @@ func parseFile(object []byte) (client.File, error) {
 		return client.File{}, errors.New("not UTF-8: save the file as UTF-8")
 	}
 	if err := json.Unmarshal(object, &in); err != nil {
-		var wrong *json.UnmarshalTypeError
-		switch {
-		case errors.As(err, &wrong) && wrong.Field == "":
+		switch wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); {
+		case ok && wrong.Field == "":
 			return client.File{}, errors.New(`expected an object like {"path":"/a","value":"x"}`)
-		case errors.As(err, &wrong):
+		case ok:
 			return client.File{}, fmt.Errorf("%s must be a JSON string, not a %s", wrong.Field, wrong.Value)
 		}
 		return client.File{}, err

@@ -186,8 +186,8 @@ func (e *Env) remedy(err error) string {
 
 // pathRemedy returns advice to append to an error about a malformed path or glob.
 func (e *Env) pathRemedy(err error) string {
-	var op *client.OpError
-	if !errors.As(err, &op) || op.Op == "txn" { // its text already names the path
+	op, ok := errors.AsType[*client.OpError](err)
+	if !ok || op.Op == "txn" { // its text already names the path
 		return ""
 	}
 	switch path := op.Path; {

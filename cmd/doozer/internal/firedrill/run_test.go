@@ -79,8 +79,8 @@ func TestRealFiredrillInterrupted(t *testing.T) {
 	cmd.Process.Signal(os.Interrupt)
 	for out.Scan() {
 	}
-	var exit *exec.ExitError
-	if err := cmd.Wait(); !errors.As(err, &exit) || exit.ExitCode() != cli.StatusError || stderr.String() != "doozer: firedrill: interrupted\n" {
+	err := cmd.Wait()
+	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != cli.StatusError || stderr.String() != "doozer: firedrill: interrupted\n" {
 		t.Errorf("%v, stderr %q", err, stderr)
 	}
 	if rest := clitest.Entries(t, tmp); len(rest) > 0 {

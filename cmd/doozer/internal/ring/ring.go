@@ -184,8 +184,7 @@ func (c *command) run(ctx context.Context, cmd *cobra.Command, args []string, fl
 		return wrong
 	}
 	err = call.action.run(c, ctx, &call)
-	var op *client.OpError
-	if errors.Is(err, client.ErrNotExist) && errors.As(err, &op) && op.Path == path {
+	if op, ok := errors.AsType[*client.OpError](err); ok && op.Path == path && errors.Is(err, client.ErrNotExist) {
 		if call.name == "ls" || call.name == "list" {
 			return fmt.Errorf("%w; to list all rings, run '%s ring'", client.ErrNotExist, c.Invocation())
 		}
