@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // conn is one forwarded connection. When either side closes it, conn closes the
@@ -56,12 +58,7 @@ func (c *conn) pass(d Direction) bool {
 	if b := c.link.barriers[d]; b.isOpen() || c.link.affects(c.near) {
 		return b.pass(c.done)
 	}
-	select {
-	case <-c.done:
-		return false
-	default:
-		return true
-	}
+	return !sleep.IsClosed(c.done)
 }
 
 func (c *conn) setFar(far *net.TCPConn) bool {

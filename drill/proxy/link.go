@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 const (
@@ -290,19 +292,15 @@ func newBarrier() *barrier {
 func (b *barrier) shut() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	select {
-	case <-b.ch:
+	if sleep.IsClosed(b.ch) {
 		b.ch = make(chan struct{})
-	default:
 	}
 }
 
 func (b *barrier) open() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	select {
-	case <-b.ch:
-	default:
+	if !sleep.IsClosed(b.ch) {
 		close(b.ch)
 	}
 }
@@ -310,12 +308,7 @@ func (b *barrier) open() {
 func (b *barrier) isOpen() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	select {
-	case <-b.ch:
-		return true
-	default:
-		return false
-	}
+	return sleep.IsClosed(b.ch)
 }
 
 // pass waits until the barrier is open. It returns false if done is closed first.
@@ -323,10 +316,8 @@ func (b *barrier) pass(done <-chan struct{}) bool {
 	b.mu.Lock()
 	ch := b.ch
 	b.mu.Unlock()
-	select {
-	case <-done:
+	if sleep.IsClosed(done) {
 		return false
-	default:
 	}
 	select {
 	case <-ch:

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // Process is a running or exited program. On Linux, it is killed when the process
@@ -55,14 +57,7 @@ func startProcess(bin string, args []string, logPath string, onExit func()) (*Pr
 }
 
 // Running reports whether the process is running. A stopped process is running.
-func (p *Process) Running() bool {
-	select {
-	case <-p.done:
-		return false
-	default:
-		return true
-	}
-}
+func (p *Process) Running() bool { return !sleep.IsClosed(p.done) }
 
 // unexpectedExit describes an exit that the test did not cause, or returns "". A
 // process killed from outside logs nothing, so without this report it would look

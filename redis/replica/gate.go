@@ -136,10 +136,8 @@ func (g *Gate) Grow(ctx context.Context, t Target, n int) error {
 func (g *Gate) add(c *Conn) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	select {
-	case <-g.stop:
+	if sleep.IsClosed(g.stop) {
 		return errInvalid
-	default:
 	}
 	g.conns = append(g.conns, c)
 	g.wg.Go(func() { g.connFailed(c, c.Drain()) })
@@ -242,23 +240,14 @@ func (g *Gate) Ended() <-chan struct{} { return g.ended }
 func (g *Gate) Size() int { return len(g.current()) }
 
 // IsOpen reports whether the gate has not been closed.
-func (g *Gate) IsOpen() bool {
-	select {
-	case <-g.ended:
-		return false
-	default:
-		return true
-	}
-}
+func (g *Gate) IsOpen() bool { return !sleep.IsClosed(g.ended) }
 
 // Err returns why the gate was closed, or nil while it is open.
 func (g *Gate) Err() error {
-	select {
-	case <-g.ended:
+	if sleep.IsClosed(g.ended) {
 		return g.cause
-	default:
-		return nil
 	}
+	return nil
 }
 
 // Close closes the connections, which makes Redis reject writes at once, and waits

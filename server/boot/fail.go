@@ -9,6 +9,7 @@ import (
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/consensus/wal"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/membership"
@@ -25,12 +26,10 @@ func (n *Node) Done() <-chan struct{} { return n.failed }
 
 // Err returns the error of a failed node, or nil if Done is not closed.
 func (n *Node) Err() error {
-	select {
-	case <-n.failed:
+	if sleep.IsClosed(n.failed) {
 		return n.err
-	default:
-		return nil
 	}
+	return nil
 }
 
 // fail stops the node, unless err is nil.

@@ -3,6 +3,8 @@ package stall
 import (
 	"errors"
 	"time"
+
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 const (
@@ -40,12 +42,7 @@ func (c *call) running() bool {
 	if c == nil {
 		return false
 	}
-	select {
-	case <-c.done:
-		return false
-	default:
-		return true
-	}
+	return !sleep.IsClosed(c.done)
 }
 
 func (c *call) stalled() bool { return c.running() && time.Since(c.began) >= Limit }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 )
 
 // Holder is a real doozer process that runs a command under a lock.
@@ -73,14 +74,7 @@ func (h *Holder) Status(t *testing.T) int {
 }
 
 // HasExited reports whether doozer has exited.
-func (h *Holder) HasExited() bool {
-	select {
-	case <-h.exited:
-		return true
-	default:
-		return false
-	}
-}
+func (h *Holder) HasExited() bool { return sleep.IsClosed(h.exited) }
 
 // AwaitLog waits until the commands that log to file.log have logged word n times,
 // and returns the log. It fails if a holder in who exits first.
