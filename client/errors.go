@@ -261,14 +261,8 @@ func protoErrorIn(err error) *doozerpb.Error {
 	if r, ok := errors.AsType[*protoError](err); ok {
 		return r.e
 	}
-	s, ok := status.FromError(err)
-	if !ok {
-		return nil
-	}
-	for _, d := range s.Details() {
-		if e, ok := d.(*doozerpb.Error); ok && e.GetCode() != doozerpb.Code_OK {
-			return e
-		}
+	if e := errcode.Detail(err); e.GetCode() != doozerpb.Code_OK {
+		return e
 	}
 	return nil
 }

@@ -7,10 +7,10 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/drill/check"
 	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/internal/format/errcode"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
@@ -84,7 +84,7 @@ func (o *observer) stream(ctx context.Context, next int64) int64 {
 	o.mu.Unlock()
 	for {
 		res, err := stream.Recv()
-		if late := errorDetail(err); late.GetCode() == doozerpb.Code_TOO_LATE {
+		if late := errcode.Detail(err); late.GetCode() == doozerpb.Code_TOO_LATE {
 			return max(next, late.GetRev()+1)
 		}
 		if err != nil {
@@ -126,15 +126,4 @@ func eventOf(e *doozerpb.Event) check.Event {
 		Path: e.GetPath(), Value: string(e.GetValue()), Rev: e.GetRev(),
 		Del: e.GetKind() == doozerpb.Event_DEL, ID: e.GetMessage(),
 	}
-}
-
-// errorDetail returns the error message that a node sent when it ended a stream, or
-// nil if err has none.
-func errorDetail(err error) *doozerpb.Error {
-	for _, d := range status.Convert(err).Details() {
-		if e, ok := d.(*doozerpb.Error); ok {
-			return e
-		}
-	}
-	return nil
 }

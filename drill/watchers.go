@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/check"
 	"github.com/doozer-store/doozer/drill/testbed"
+	"github.com/doozer-store/doozer/internal/format/errcode"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
@@ -203,7 +204,7 @@ func (w *watcherPool) recordStream(r *rand.Rand, name string, conn *grpc.ClientC
 	mark := int64(0)
 	for {
 		res, err := stream.Recv()
-		if e := errorDetail(err); e.GetCode() == doozerpb.Code_TOO_LATE {
+		if e := errcode.Detail(err); e.GetCode() == doozerpb.Code_TOO_LATE {
 			rec.TooLate = e.GetRev()
 			return w.save(rec)
 		}

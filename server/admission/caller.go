@@ -7,15 +7,17 @@ import (
 	"path"
 	"strings"
 
-	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/server/access"
-	"github.com/doozer-store/doozer/server/audit"
-	"github.com/doozer-store/doozer/server/quota"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+
+	"github.com/doozer-store/doozer/internal/format/errcode"
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/server/audit"
+	"github.com/doozer-store/doozer/server/quota"
 )
 
 // Caller returns the caller of an RPC. In a cluster without keys, the caller is
@@ -145,14 +147,7 @@ func (ac *Controller) recordIfDenied(ctx context.Context, method string, err err
 	if status.Code(err) != codes.PermissionDenied {
 		return
 	}
-	file := ""
-	for _, d := range status.Convert(err).Details() {
-		if e, ok := d.(*doozerpb.Error); ok {
-			if e.Code != doozerpb.Code_DENIED {
-				return
-			}
-			file = e.Path
-		}
+	if e := errcode.Detail(err); e == nil || e.Code == doozerpb.Code_DENIED {
+		ac.RecordDenial(ctx, strings.ToLower(path.Base(method)), e.GetPath())
 	}
-	ac.RecordDenial(ctx, strings.ToLower(path.Base(method)), file)
 }

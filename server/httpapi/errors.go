@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
+	"github.com/doozer-store/doozer/internal/format/errcode"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -83,22 +84,20 @@ func problemOf(err error) *problem {
 	if p, ok := errors.AsType[*problem](err); ok {
 		return p
 	}
-	st := status.Convert(err)
-	for _, d := range st.Details() {
-		if e, ok := d.(*doozerpb.Error); ok && e.Code > 0 && int(e.Code) < len(statuses) {
-			p := newProblem(statuses[e.Code], e.Code, "%s", e.Message)
-			p.Path = e.Path
-			p.Rev = e.Rev
-			p.index = e.Index
-			p.op = e.Op
-			p.RetryMs = e.RetryMs
-			if e.Code == doozerpb.Code_REV_MISMATCH {
-				p.Detail = mismatch(e.Path, e.Rev)
-			}
-			return p
-		}
+	e := errcode.Detail(err)
+	if e.GetCode() <= 0 || int(e.Code) >= len(statuses) {
+		return newProblem(http.StatusInternalServerError, doozerpb.Code_INTERNAL, "%s", status.Convert(err).Message())
 	}
-	return newProblem(http.StatusInternalServerError, doozerpb.Code_INTERNAL, "%s", st.Message())
+	p := newProblem(statuses[e.Code], e.Code, "%s", e.Message)
+	p.Path = e.Path
+	p.Rev = e.Rev
+	p.index = e.Index
+	p.op = e.Op
+	p.RetryMs = e.RetryMs
+	if e.Code == doozerpb.Code_REV_MISMATCH {
+		p.Detail = mismatch(e.Path, e.Rev)
+	}
+	return p
 }
 
 // conditionFailed returns the error for a failed condition on the file at path. rev

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doozer-store/doozer/consensus"
+	"github.com/doozer-store/doozer/internal/format/errcode"
 	"github.com/doozer-store/doozer/internal/format/livestate"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/store"
@@ -157,10 +158,8 @@ func Quarantined(reason string) *doozerpb.Error {
 
 // ReceiveError returns the error that ends a stream if receiving a message has failed with err.
 func ReceiveError(err error) *doozerpb.Error {
-	for _, d := range status.Convert(err).Details() {
-		if e, ok := d.(*doozerpb.Error); ok {
-			return e
-		}
+	if e := errcode.Detail(err); e != nil {
+		return e
 	}
 	return Errorf(doozerpb.Code_BAD_REQUEST, "can't read the stream: %v", err)
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 
+	"google.golang.org/grpc/status"
+
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -42,3 +44,13 @@ func Sentinel(code doozerpb.Code) error {
 // Named returns the error for the code with the given name, or nil if there is none. The codes of
 // package store have the same names.
 func Named(name string) error { return sentinels[doozerpb.Code(doozerpb.Code_value[name])] }
+
+// Detail returns the protocol's error in a gRPC error, or nil.
+func Detail(err error) *doozerpb.Error {
+	for _, d := range status.Convert(err).Details() {
+		if e, ok := d.(*doozerpb.Error); ok {
+			return e
+		}
+	}
+	return nil
+}

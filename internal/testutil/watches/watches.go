@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/status"
 
+	"github.com/doozer-store/doozer/internal/format/errcode"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -60,7 +60,7 @@ func Serve(stream doozerpb.Doozer_WatchesServer, header func() *doozerpb.Header,
 			cancels[o.GetId()] = cancelWatch
 			watches.Go(func() {
 				err := watch(o.GetWatch(), &watchStream{ctx: watchCtx, id: o.GetId(), send: send})
-				if e := rejectionIn(err); e != nil {
+				if e := errcode.Detail(err); e != nil {
 					_ = send(header(), &doozerpb.WatchesResponse_Told{Ids: []uint64{o.GetId()}, Error: e})
 				} else if err != nil {
 					cancel(err)
@@ -68,17 +68,6 @@ func Serve(stream doozerpb.Doozer_WatchesServer, header func() *doozerpb.Header,
 			})
 		}
 	}
-}
-
-// rejectionIn returns the protocol error that err contains, or nil.
-func rejectionIn(err error) *doozerpb.Error {
-	s, _ := status.FromError(err)
-	for _, d := range s.Details() {
-		if e, ok := d.(*doozerpb.Error); ok {
-			return e
-		}
-	}
-	return nil
 }
 
 // watchStream is the stream of a single watch.
