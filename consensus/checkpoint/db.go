@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,8 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/sys/wholefile"
 	"go.etcd.io/bbolt"
+
+	"github.com/doozer-store/doozer/internal/sys/wholefile"
 )
 
 // Options configure Open. A zero field means its default.
@@ -34,18 +36,10 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.LockTimeout == 0 {
-		o.LockTimeout = time.Second
-	}
-	if o.MapSize == 0 {
-		o.MapSize = 16 << 30
-	}
-	if o.smallOps == 0 {
-		o.smallOps = smallCommitOps
-	}
-	if o.partOps == 0 {
-		o.partOps = maxPartOps
-	}
+	o.LockTimeout = cmp.Or(o.LockTimeout, time.Second)
+	o.MapSize = cmp.Or(o.MapSize, 16<<30)
+	o.smallOps = cmp.Or(o.smallOps, smallCommitOps)
+	o.partOps = cmp.Or(o.partOps, maxPartOps)
 	if o.step == nil {
 		o.step = func(string) {}
 	}

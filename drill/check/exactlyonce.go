@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -83,10 +84,7 @@ func partsOf(o Op) []Part {
 	case CAS:
 		return []Part{{Path: o.Path, Missing: o.If == 0, If: o.If, Set: true, Value: o.Value}}
 	case Del:
-		most := o.If
-		if most == 0 {
-			most = maxRev
-		}
+		most := cmp.Or(o.If, maxRev)
 		return []Part{{Path: o.Path, If: most, Del: true}}
 	}
 	return o.Parts

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"sync"
@@ -77,9 +78,7 @@ func New(target string, o Options) (*Link, error) {
 		barriers: [2]*barrier{newBarrier(), newBarrier()},
 		conns:    map[*conn]struct{}{},
 	}
-	if l.addr == "" {
-		l.addr = "127.0.0.1:0"
-	}
+	l.addr = cmp.Or(l.addr, "127.0.0.1:0")
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.listen(); err != nil {

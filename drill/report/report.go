@@ -7,6 +7,7 @@ package report
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -116,10 +117,7 @@ func headline(r *drill.Report) string {
 
 // repeatCommand returns the command line that repeats a run.
 func repeatCommand(r *drill.Report, run drill.Run) string {
-	nodes := run.Nodes
-	if nodes == 0 {
-		nodes = r.Nodes
-	}
+	nodes := cmp.Or(run.Nodes, r.Nodes)
 	return fmt.Sprintf("doozer firedrill --nodes %d --seed %d %s", nodes, run.Seed, run.Drill)
 }
 

@@ -1,6 +1,7 @@
 package testbed
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -92,9 +93,7 @@ const leaderLimit = 30 * time.Second
 // test, it stops the nodes and checks their logs.
 func Start(t TB, o Options) *Cluster {
 	t.Helper()
-	if o.Nodes == 0 {
-		o.Nodes = 3
-	}
+	o.Nodes = cmp.Or(o.Nodes, 3)
 	if o.Dir == "" {
 		o.Dir = t.TempDir()
 	}

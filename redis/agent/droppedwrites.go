@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"cmp"
+
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/redis/position"
 )
@@ -113,8 +115,6 @@ func (d *droppedWriteDetector) publish(stat *failover.Stat) {
 		stat.Errors = d.record.Errors
 	case stat.Role != failover.RoleMaster:
 		stat.DroppedWrites = droppedWritesNote
-		if stat.Note == "" {
-			stat.Note = droppedWritesNote
-		}
+		stat.Note = cmp.Or(stat.Note, droppedWritesNote)
 	}
 }

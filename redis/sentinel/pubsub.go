@@ -1,6 +1,7 @@
 package sentinel
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -175,10 +176,7 @@ func (t *subscriberState) update(v failover.View) (events []event) {
 	switched := ok && addr != t.master
 	switch {
 	case switched:
-		old := t.master
-		if old == "" {
-			old = addr
-		}
+		old := cmp.Or(t.master, addr)
 		emit("+switch-master", "%s %s %s", v.Group, spaced(old), spaced(addr))
 	case ok && t.odown:
 		emit("-odown", "master %s %s", v.Group, spaced(addr))

@@ -80,9 +80,7 @@ func New(cfg Config) (*Server, error) {
 	if len(cfg.Groups) == 0 {
 		return nil, errors.New("sentinel: no group")
 	}
-	if cfg.MasterWait == 0 {
-		cfg.MasterWait = defaultMasterWait
-	}
+	cfg.MasterWait = cmp.Or(cfg.MasterWait, defaultMasterWait)
 	if cfg.MaxConns <= 0 {
 		cfg.MaxConns = maxConns
 	}

@@ -3,6 +3,7 @@
 package viewtest
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync"
@@ -68,10 +69,7 @@ func (s *Source) Run(node string) { s.Change(func(v *failover.View) { run(v, nod
 
 func elect(v *failover.View) {
 	v.Epoch++
-	prev := v.Register.Node
-	if prev == "" {
-		prev = v.Register.Prev
-	}
+	prev := cmp.Or(v.Register.Node, v.Register.Prev)
 	v.Register = failover.Register{State: failover.Electing, Prev: prev, Rev: v.Epoch}
 }
 

@@ -137,9 +137,7 @@ func (r *Roster) update(id uint64, p KnownPeer, name, addr string) (string, erro
 	}
 	if addr != "" {
 		p.Now = addr
-		if p.Said == "" {
-			p.Said = addr
-		}
+		p.Said = cmp.Or(p.Said, addr)
 	}
 	if p == r.known[id] {
 		return p.Addr(), nil

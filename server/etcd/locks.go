@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -133,9 +134,7 @@ func (s *Server) Observe(r *v3electionpb.LeaderRequest, st v3electionpb.Election
 			}
 			sent = leader.Kv.ModRevision
 		}
-		if query.Revision == 0 {
-			query.Revision = res.Header.Revision
-		}
+		query.Revision = cmp.Or(query.Revision, res.Header.Revision)
 		change, err := s.db.Wait(ctx, keyRange{query.Key, query.RangeEnd}.glob(), query.Revision+1)
 		if err != nil {
 			return err

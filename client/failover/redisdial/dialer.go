@@ -1,6 +1,7 @@
 package redisdial
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -85,9 +86,7 @@ func (d *Dialer) Options(base *redis.Options) *redis.Options {
 		return d.dial(ctx, dial)
 	}
 	// d.dial itself retries when that is useful.
-	if opt.DialerRetries == 0 {
-		opt.DialerRetries = 1
-	}
+	opt.DialerRetries = cmp.Or(opt.DialerRetries, 1)
 	// These notifications are for a service that moves its endpoints. A
 	// redis-server rejects the request for them on each connection.
 	if opt.MaintNotificationsConfig == nil {
