@@ -12,6 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/owned"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/registry"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
@@ -119,12 +120,9 @@ func (c *call) listInstances() (int, any, error) {
 	if err := c.authorize(ReadDir, dir); err != nil {
 		return 0, nil, err
 	}
-	var files []client.File
-	for f, err := range c.st.Walk(c.ctx, dir+"/*") {
-		if err != nil {
-			return 0, nil, err
-		}
-		files = append(files, f)
+	files, err := recipe.List(c.ctx, c.st, dir+"/*")
+	if err != nil {
+		return 0, nil, err
 	}
 	if len(files) > 0 {
 		c.reapService(dir, taskLinger)
