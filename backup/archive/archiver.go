@@ -3,7 +3,6 @@ package archive
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -19,6 +18,7 @@ import (
 	"github.com/doozer-store/doozer/backup"
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/sys/backoff"
+	"github.com/doozer-store/doozer/internal/sys/random"
 	"github.com/doozer-store/doozer/internal/sys/sleep"
 	"github.com/doozer-store/doozer/internal/sys/wholefile"
 	doozerpb "github.com/doozer-store/doozer/proto"
@@ -384,9 +384,7 @@ func (r *recorder) checkPrevious() error {
 // newPath returns a unique path for a new file, without its suffix. The order of names
 // is the order of creation.
 func (a *Archiver) newPath() string {
-	var b [4]byte
-	_, _ = rand.Read(b[:]) // never fails
-	return filepath.Join(a.Dir, time.Now().UTC().Format("20060102T150405Z")+"-"+hex.EncodeToString(b[:]))
+	return filepath.Join(a.Dir, time.Now().UTC().Format("20060102T150405Z")+"-"+random.Hex(4))
 }
 
 // makeBackups makes regular backups. It also makes one immediately if due is set, or if the

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/hex"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -20,6 +19,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/internal/format/nodeauthor"
+	"github.com/doozer-store/doozer/internal/sys/random"
 	"github.com/doozer-store/doozer/internal/sys/wholefile"
 )
 
@@ -125,10 +125,8 @@ const signerPrefix = "doozer cluster "
 // newSigner creates a signing key. Its name is random. Otherwise, the certificates
 // of two clusters could be told apart only by their signatures.
 func newSigner() (*signer, error) {
-	name := make([]byte, 8)
-	_, _ = rand.Read(name) // never fails
 	return newKey(&x509.Certificate{
-		Subject: pkix.Name{CommonName: signerPrefix + hex.EncodeToString(name)},
+		Subject: pkix.Name{CommonName: signerPrefix + random.Hex(8)},
 		IsCA:    true, KeyUsage: x509.KeyUsageCertSign,
 	}, nil)
 }

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/doozer-store/doozer/internal/sys/random"
 	"github.com/doozer-store/doozer/server/address"
 	"github.com/doozer-store/doozer/server/timeline"
 )
@@ -272,11 +273,9 @@ func newIdentity(c Flags) (*Identity, error) {
 	if at < 0 {
 		return nil, fmt.Errorf("--cluster lacks this node's own name: %s is not among %s", name, strings.Join(address.Names(members), ", "))
 	}
-	var incarnation [16]byte
-	_, _ = rand.Read(incarnation[:]) // never fails
 	id := &Identity{
 		Format: firstFormat, Name: name, ID: uint64(at + 1), Members: address.Names(members),
-		Incarnation: hex.EncodeToString(incarnation[:]),
+		Incarnation: random.Hex(16),
 	}
 	id.setAddresses(members, c.PeerListen)
 	return id, id.Save(c.DataDir)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"math"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/consensus/wal"
+	"github.com/doozer-store/doozer/internal/sys/random"
 	"github.com/doozer-store/doozer/server/address"
 	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/timeline"
@@ -56,7 +56,7 @@ func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.
 	id.Members = []string{id.Name}
 	id.Ready = true
 	id.Addresses = map[string]string{id.Name: address.DefaultPeers}
-	id.Incarnation = randomID()
+	id.Incarnation = random.Hex(16)
 	log, err := wal.Open(wal.Options{Dir: filepath.Join(dir, datadir.LogDir), BootstrapID: id.BootstrapID(), Node: id.ID})
 	if err != nil {
 		return nil, err
@@ -74,13 +74,7 @@ func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.
 func timelineID(st *store.Store) string {
 	const spread = 1000 // separates restores of the same millisecond, and is less than one
 	part := min(st.EpochPart(), math.MaxUint32-spread) + mathrand.Uint32N(spread)
-	return fmt.Sprintf("%08x%s", part, randomID()[8:])
-}
-
-func randomID() string {
-	var b [16]byte
-	_, _ = rand.Read(b[:]) // never fails
-	return hex.EncodeToString(b[:])
+	return fmt.Sprintf("%08x%s", part, random.Hex(12))
 }
 
 func writeState(ctx context.Context, path string, meta checkpoint.Meta, records func(put func(k, v []byte) error) error) error {

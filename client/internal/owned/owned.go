@@ -10,8 +10,6 @@ package owned
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"path"
@@ -24,6 +22,7 @@ import (
 	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/internal/format/livestate"
+	"github.com/doozer-store/doozer/internal/sys/random"
 )
 
 // CheckName rejects names that can't be a single element of a path. The error
@@ -87,14 +86,8 @@ func TryCreate(ctx context.Context, owner *session.Session, dir string, value []
 	if err != nil {
 		return nil, err
 	}
-	f := &File{Path: dir + "/" + gen.ID() + "-" + suffix(), st: s.Store(), gen: gen}
+	f := &File{Path: dir + "/" + gen.ID() + "-" + random.Hex(4), st: s.Store(), gen: gen}
 	return f, f.create(ctx, value)
-}
-
-func suffix() string {
-	var b [4]byte
-	rand.Read(b[:]) // never fails: see crypto/rand
-	return hex.EncodeToString(b[:])
 }
 
 func (f *File) create(ctx context.Context, value []byte) error {

@@ -2,12 +2,11 @@ package recipe
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"path"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/sys/random"
 )
 
 // Writer is the part of session.Store that IdentityChanged uses.
@@ -19,9 +18,7 @@ type Writer interface {
 // file is at the path session. That happens when the key file gets another identity. A key that has
 // only lost its rights may get them back, and then still has its session.
 func IdentityChanged(ctx context.Context, st Writer, session string) bool {
-	var id [16]byte
-	rand.Read(id[:]) // never fails: see crypto/rand
-	unused := path.Join(path.Dir(session), hex.EncodeToString(id[:]))
+	unused := path.Join(path.Dir(session), random.Hex(16))
 	isDenied := func() bool { return errors.Is(checkCreation(ctx, st, session), client.ErrDenied) }
 	// The last request rules out that the rights have returned after the first.
 	return isDenied() && errors.Is(checkCreation(ctx, st, unused), client.ErrRevMismatch) && isDenied()

@@ -2,8 +2,6 @@ package httpsession
 
 import (
 	"cmp"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"net/http"
 
@@ -11,6 +9,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
+	"github.com/doozer-store/doozer/internal/sys/random"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -47,9 +46,7 @@ func (c *call) openSession() (int, any, error) {
 	if err := c.authorize(HaveSession, ""); err != nil {
 		return 0, nil, err
 	}
-	var id [idSize]byte
-	rand.Read(id[:]) // never fails: see crypto/rand
-	c.Session = hex.EncodeToString(id[:])
+	c.Session = random.Hex(idSize)
 	f := &sessionFile{path: session.PathOf(c.Session)}
 	f.Record = liveness.Record{V: 1, TTLms: ttl, Beat: 1, Mark: c.Mark, Who: c.Who, Host: c.Host}
 	f.By = c.identity

@@ -1,0 +1,14 @@
+// Package random makes ids that nobody can guess.
+package random
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+)
+
+// Hex returns n random bytes as 2n hex digits.
+func Hex(n int) string {
+	b := make([]byte, n)
+	rand.Read(b) // never fails: see crypto/rand
+	return hex.EncodeToString(b)
+}
