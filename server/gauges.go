@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/doozer-store/doozer/internal/format/truth"
 	"github.com/doozer-store/doozer/server/state"
 )
 
@@ -63,7 +64,7 @@ func (g *gaugeCollector) addConsensus() {
 		func(s *gaugeSample) float64 { return s.Age.Seconds() })
 	g.add("doozer_unconfirmed_seconds", "Seconds for which this node has waited for a majority to confirm that it is up to date, or 0.",
 		func(*gaugeSample) float64 { return g.s.fresh.PendingFor().Seconds() })
-	g.add("doozer_is_leader", "1 if this node is the leader, otherwise 0.", func(s *gaugeSample) float64 { return oneIf(s.Leader != 0 && s.Leader == s.ID) })
+	g.add("doozer_is_leader", "1 if this node is the leader, otherwise 0.", func(s *gaugeSample) float64 { return truth.Float(s.Leader != 0 && s.Leader == s.ID) })
 	g.add("doozer_members", "Members of the cluster, including this node.", func(s *gaugeSample) float64 { return float64(len(s.Members)) })
 	g.add("doozer_peers_connected", "Other members that this node is connected to.", func(s *gaugeSample) float64 {
 		n := 0
@@ -101,15 +102,8 @@ func (g *gaugeCollector) addState() {
 		func(s *gaugeSample) float64 { return float64(g.s.hub.Queued()) })
 	g.add("doozer_rev_waiters", "Requests that wait for a future rev.", func(s *gaugeSample) float64 { return float64(g.s.hub.RevWaiters()) })
 	g.add("doozer_quarantined", "1 if the node is quarantined because its state differs from its peers', otherwise 0.",
-		func(s *gaugeSample) float64 { return oneIf(s.Quarantined != "") })
+		func(s *gaugeSample) float64 { return truth.Float(s.Quarantined != "") })
 	g.add("doozer_start_time_seconds", "Start time of the node in seconds since 1970.", func(*gaugeSample) float64 { return float64(g.s.started.UnixNano()) / 1e9 })
-}
-
-func oneIf(b bool) float64 {
-	if b {
-		return 1
-	}
-	return 0
 }
 
 // Describe implements prometheus.Collector.
