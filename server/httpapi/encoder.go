@@ -1,7 +1,9 @@
 package httpapi
 
 import (
+	"bytes"
 	"encoding/base64"
+	"encoding/json/jsontext"
 	"fmt"
 	"slices"
 	"strconv"
@@ -147,24 +149,21 @@ func (e *encoder) value(v []byte) {
 	e.text(`"`)
 }
 
-// appendEscaped appends s as the content of a JSON string. It leaves escapes to package json.
+// appendEscaped appends s as the content of a JSON string, with the escapes of package json.
 func appendEscaped[T string | []byte](b []byte, s T) []byte {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
-			// quoted may lie in the spare capacity of b. append allows that overlap, and moves
-			// the text one byte down, over its opening quote.
-			quoted := appendJSON(b, jsonText(s))[len(b):]
-			return append(b, quoted[1:len(quoted)-1]...)
+			start := len(b)
+			b, _ = jsontext.AppendQuote(b, s) // replaces invalid UTF-8, and only reports that
+			if bytes.Contains(b[start:], []byte("\u2028")) || bytes.Contains(b[start:], []byte("\u2029")) {
+				// Some readers of JSON lines would end the line there.
+				b, _ = jsontext.AppendFormat(b[:start], b[start:], jsontext.EscapeForJS(true))
+			}
+			return append(b[:start], b[start+1:len(b)-1]...)
 		}
 	}
 	return append(b, s...)
 }
-
-// jsonText is encoded as a string, but needs no copy of its bytes.
-type jsonText []byte
-
-// MarshalText implements encoding.TextMarshaler.
-func (t jsonText) MarshalText() ([]byte, error) { return t, nil }
 
 func (e *encoder) sendIfFull() {
 	if len(e.buf) >= flushBytes {
