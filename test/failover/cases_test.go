@@ -214,6 +214,11 @@ func waitFaults() []fault {
 			harm: func(t *trial) { t.isolate(t.old) },
 			heal: func(t *trial) { t.net.heal() },
 		},
+		{
+			name: "wait-cut-replicas", what: "the master's host disconnected only from the replicas' hosts", misleads: true,
+			harm: func(t *trial) { t.separate(t.old) },
+			heal: func(t *trial) { t.net.heal() },
+		},
 		{name: "wait-switch", what: "planned switch", harm: func(t *trial) { t.mustSwitch() }},
 	} {
 		f.what += ", clients that WAIT 1, sync 1"

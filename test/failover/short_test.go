@@ -108,11 +108,28 @@ func TestConfirmed(t *testing.T) {
 		if g == nil {
 			g = start(t, f)
 		}
-		out := g.run(f, 0)
-		judge(t, f, out)
-		if out.confirmed == 0 {
-			t.Errorf("%s: no write was confirmed", f.name)
-		}
+		judgeConfirmed(t, f, g.run(f, 0))
+	}
+}
+
+// TestConfirmedWithShortTTL checks the same for the manual's recipe, sync=1 ttl_ms=1500.
+func TestConfirmedWithShortTTL(t *testing.T) {
+	need.Tier(t, need.Long)
+	g := startSystem(t, "doozer", fault{conf: func(conf *failover.Conf) {
+		conf.Sync = 1
+		conf.TTLms = 1500
+	}})
+	for _, f := range waitFaults() {
+		judgeConfirmed(t, f, g.run(f, 0))
+	}
+}
+
+// judgeConfirmed is like judge, and requires that WAIT has confirmed some writes.
+func judgeConfirmed(t *testing.T, f fault, o outcome) {
+	t.Helper()
+	judge(t, f, o)
+	if o.confirmed == 0 {
+		t.Errorf("%s: no write was confirmed", f.name)
 	}
 }
 
