@@ -66,8 +66,9 @@ type Conf struct {
 
 // NewConf returns the settings of a new group.
 //
-// After a pause of the master's host, Redis acknowledges the writes in its sockets, even if it has
-// been replaced. The TTL outlasts the usual timeouts of clients, so that none still waits for them.
+// The TTL is long, so that a short pause of the master's host causes no failover. A master that is
+// replaced during a longer pause may still acknowledge the writes in its sockets when it wakes up.
+// A client that doesn't wait for replies can then lose every write that it sent in the meantime.
 func NewConf(nodes int) Conf {
 	c := DefaultConf()
 	c.Nodes = nodes
