@@ -19,7 +19,8 @@
 //   - clients_test.go tests clients in another language during a failover and a switch.
 //   - workers_test.go runs workers of Celery and BullMQ through maintenance and failovers.
 //   - jobs_linux_test.go counts their lost and stuck jobs, also behind HAProxy.
-//   - silent_linux_test.go runs the clients of the manual while the master's host is silent.
+//   - silent_linux_test.go runs the clients of the manual while the master's host is silent,
+//     and subscribers_linux_test.go its subscribers.
 //   - compare_test.go is the long form. 'make failover TRIALS=30 PAR=4' runs the same
 //     faults many times, also with Redis Sentinel, and prints a table.
 //     'make failover-gate' measures the cost of the gate. 'make failover-clients'

@@ -62,25 +62,37 @@ func TestSilentHost(t *testing.T) {
 	} {
 		t.Run(c.library, func(t *testing.T) {
 			t.Setenv("SETTINGS", advised(t, c.library))
-			old := g.host(g.master())
-			ports := g.system.(*agents).fronts
-			first := slices.Index(g.hosts, old)
-			works := c.start(t, g, slices.Concat(ports[first:], ports[:first]))
+			works := c.start(t, g, portsFromMaster(g))
 			works("at the start")
 
 			cut := time.Now()
-			g.isolate(old)
-			defer g.net.heal()
-			defer dropPackets(t, old.front, ports[first])()
-			testbed.Eventually(t, testbed.RecoverLimit, "there is another master", func() (bool, string) {
-				m := g.master()
-				return m != "" && m != old.name, m
-			})
+			silenceMaster(t, g)
 			works("after the cut")
 			t.Logf("%s works again %v after the cut", c.library, time.Since(cut).Round(100*time.Millisecond))
 		})
 		g.awaitRecovery()
 	}
+}
+
+// portsFromMaster returns the Sentinel ports of a group, beginning with that on the master's host.
+func portsFromMaster(g *group) []string {
+	ports := g.system.(*agents).fronts
+	first := slices.Index(g.hosts, g.host(g.master()))
+	return slices.Concat(ports[first:], ports[:first])
+}
+
+// silenceMaster cuts the master's host off until the end of the test, and drops all packets for
+// its server and its Sentinel port. It returns when there is another master.
+func silenceMaster(t *testing.T, g *group) {
+	old := g.host(g.master())
+	port := portsFromMaster(g)[0]
+	g.isolate(old)
+	t.Cleanup(g.net.heal)
+	t.Cleanup(dropPackets(t, old.front, port))
+	testbed.Eventually(t, testbed.RecoverLimit, "there is another master", func() (bool, string) {
+		m := g.master()
+		return m != "" && m != old.name, m
+	})
 }
 
 // dropPackets makes the kernel drop all packets for the links at addrs, until the returned
