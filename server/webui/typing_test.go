@@ -70,6 +70,29 @@ func (m *team) typeDuring(save func(), text string) {
 	m.do("resume()")
 }
 
+// beforeWatch runs act while the page gets nothing from its watch. Then it waits until the page
+// has caught up. It creates files with the given name and a suffix, which the tree must show.
+func (m *team) beforeWatch(name string, act func()) {
+	m.t.Helper()
+	m.do(`{
+		const { prototype } = ReadableStreamDefaultReader, { read } = prototype
+		window.held = window.isReading = null
+		prototype.read = async function () {
+			isReading = true
+			const part = await read.call(this)
+			await held
+			return part
+		}
+	}`)
+	m.set("/"+name+"-begun", "") // ends the read that is under way
+	m.until("isReading")
+	m.do("void (held = new Promise(go => { window.deliver = go }))")
+	act()
+	m.do("deliver()")
+	m.set("/"+name+"-ended", "")
+	m.shows(".tree", name+"-ended")
+}
+
 func (m *team) slowSave() {
 	m.set("/slow", "a: 1\n")
 	m.goTo("/slow?tab=edit")
@@ -82,18 +105,25 @@ func (m *team) slowSave() {
 	m.expectFile("/slow", "a: 2\nb: 2\n")
 }
 
-// slowConflict types while a save is refused, and while a merge is saved.
+// slowConflict types while a save is refused, and while a merge is saved. Both times, the
+// watch reports the change after the editor has heard of it.
 func (m *team) slowConflict() {
 	m.set("/slower", "a: 1\n\nb: 1\n")
 	m.goTo("/slower?tab=edit")
 	m.replaceText("a: 1\n\nb: 2\n")
-	m.write("bob", "", object{"set": "/slower", "value": "a: 2\n\nb: 1\n"})
-	m.typeDuring(m.save, "c: 2\n")
+	m.beforeWatch("refusal", func() {
+		m.write("bob", "", object{"set": "/slower", "value": "a: 2\n\nb: 1\n"})
+		m.typeDuring(m.save, "c: 2\n")
+		m.shows(".editor", "Save again to compare")
+	})
 	m.shows(".editor", "Save again to compare")
 	m.save()
 	m.shows(".conflict", "Nothing was saved")
 	merge := func() { m.click("button", "Save both changes") }
-	m.typeDuring(merge, "d: 2\n")
+	m.beforeWatch("merge", func() {
+		m.typeDuring(merge, "d: 2\n")
+		m.shows(".editor", "not saved yet")
+	})
 	m.shows(".editor", "not saved yet")
 	m.save()
 	merge()

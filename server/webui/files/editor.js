@@ -35,6 +35,7 @@ export class Editor {
     this.path = path
     const draft = drafts.get(path) ?? newDraft(file)
     this.draft = draft
+    this.toldRev = 0 // of the last save or refusal, which the watch may report later
     this.colours = h('pre', { 'aria-hidden': 'true' })
     this.text = h('textarea', {
       'aria-label': `Value of ${pathText(path)}`,
@@ -239,6 +240,7 @@ export class Editor {
   saved(attempt, rev) {
     const draft = this.newerDraft(attempt)
     if (!draft) return this.leave()
+    this.toldRev = rev
     draft.base = valueOf(this.draft, attempt.text ?? '')
     // After a merge or an upload, the text lacks a part of the file. The old rev makes the next save merge.
     if (same(draft.base, attempt.bytes)) draft.rev = rev
@@ -254,6 +256,7 @@ export class Editor {
     const theirs = await api.find(this.path, 0).catch(() => undefined)
     if (theirs && same(theirs.bytes, mine)) return this.saved(attempt, theirs.rev)
     if (error.code !== 'REV_MISMATCH' || theirs === undefined) return this.warn(error)
+    this.toldRev = theirs?.rev ?? this.toldRev
     const authors = theirs ? await authorsSince(rev, theirs) : []
     if (this.newerDraft(attempt) || !this.element.isConnected)
       return this.warn({ message: 'The file has changed. Save again to compare.' })
@@ -295,7 +298,7 @@ export class Editor {
   apply(change) {
     if (
       change.path !== this.path ||
-      change.rev <= this.draft.rev ||
+      change.rev <= Math.max(this.draft.rev, this.toldRev) ||
       this.button.disabled ||
       this.note.querySelector('.conflict')
     )
