@@ -69,6 +69,10 @@ func (w *world) manyRows() {
 	w.shows(".problem", "The ring r210 is broken")
 	w.shows(".verdict", "210 things need attention")
 	w.screenshots("problems-many")
+	w.filter("Filter", "r21")
+	w.shows(".pager", "1 of 210 matches")
+	w.press("0") // the redraw has left the cursor in the filter
+	w.until("location.hash.endsWith('filter=r210')")
 	w.click(".problem:last-child a", "Show")
 	w.expectTexts(".card h2", "r210")
 
