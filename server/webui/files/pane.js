@@ -79,6 +79,7 @@ export class Pane {
     })
     const redraw = () => {
       if (!this.element.isConnected || this.shown?.path !== place.path) return
+      if (this.openEditor() && place.tab !== 'edit') return // show is about to replace it
       this.drawHead(this.shown)
       if (this.part instanceof Entries) this.part.draw()
     }
@@ -289,7 +290,7 @@ function buttons({ path, file, dir, gaps }) {
   const unsaved = !place.at && (dir ? draftsBelow(path).length > 0 : drafts.has(path))
   const editButton = h(
     dir ? 'button.edit.whole' : 'button.edit',
-    { title: 'Edit (e)', onclick: () => go(editorPlace(path)) },
+    { title: 'Edit (e)', onclick: () => go(editorPlace(place.path)) },
     unsaved ? 'Continue editing' : dir ? 'Edit values' : 'Edit',
   )
   if (!mayWrite(path, dir)) return [unsaved && editButton, download]
