@@ -39,7 +39,7 @@ func (m *team) randomTyping() {
 		if r.IntN(3) == 0 {
 			other = path
 		}
-		op := client.SetOp(other, fmt.Append(nil, "w", turn))
+		op := client.SetOp(other, fmt.Append(nil, "w", turn, "x"))
 		if _, exists := m.filesIn("/t")[other]; exists && r.IntN(2) == 0 {
 			op = client.DelOp(other)
 		}
@@ -165,6 +165,7 @@ func (m *team) typedAhead() {
 	}`)
 	m.addRow("port")
 	m.typeText("54")
+	m.press("Enter") // must not add the file port54
 	m.do("resume()")
 	m.expectField("/n/port", "54")
 	m.typeText("32")
@@ -211,6 +212,8 @@ func (m *team) revokedValues() {
 			m.click(".change button", "Undo")
 			m.click("dialog button", "Undo it in my files")
 			m.shows("dialog .step", "stored")
+		case "/v/a?tab=edit":
+			m.until("document.querySelector('.editor textarea')?.value === 'stored'")
 		case "/v?tab=edit":
 			m.setField("/v/draft", "2")
 		}

@@ -31,6 +31,7 @@ export class TableEditor {
     closeToast() // it could cover the buttons
     for (const [path, draft] of drafts) if (!isChange(draft)) drafts.delete(path)
     this.dir = dir
+    this.checking = '' // the name that add is checking
     /** @type {Map<string, Row>} */
     this.rows = new Map() // by path
     this.entries = new Entries(dir, 0, () => this.draw())
@@ -154,6 +155,8 @@ export class TableEditor {
   async add(e) {
     e.preventDefault()
     const typed = this.name.value
+    if (this.checking && typed.startsWith(this.checking)) return // the rest is its value
+    this.checking = typed
     const name = typed.trim()
     const key = keyIn(this.dir, name)
     const path = key ? fileOfKey(key) : join(this.dir, name)
@@ -169,6 +172,7 @@ export class TableEditor {
     } catch (error) {
       patch(this.refusal, asFailure(error).message)
     }
+    if (this.checking === typed) this.checking = ''
   }
 
   /** @param {string} text */
