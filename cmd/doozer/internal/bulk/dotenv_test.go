@@ -105,6 +105,7 @@ func TestEnvFileLeavesSubdirectories(t *testing.T) {
 		clitest.Step{Line: "apply a.env /env --yes", Stdout: `added /env/A\ndeleted /env/OLD\n\d+\n`, Stderr: applied}.On(t, n)
 		clitest.Step{Line: "apply clash.env /env --yes", Status: cli.StatusError, Stdout: ".*", Stderr: ".*web1: is a directory.*"}.On(t, n)
 		texts{"A": "0", "web1/A": "7"}.check(t, n, "/env")
+		clitest.Step{Line: "dump --env /env", Stdout: `A='0'\n`, Stderr: ".*/env/web1/A is no variable, because it is in a subdirectory\n"}.On(t, n)
 	})
 }
 
@@ -165,7 +166,7 @@ func TestDumpEnv(t *testing.T) {
 		clitest.Step{Line: "dump --env /none", Status: cli.StatusNoFile}.On(t, n)
 		clitest.Step{Line: "dump --env --follow /env", Status: cli.StatusUsage}.On(t, n)
 		for i, row := range []struct{ name, value string }{
-			{"Z", `s3c'$`}, {"Z", `s3c\`}, {"Z", "s3c\rx"}, {"Z", "s3c\xff"}, {"Z", "s3c\x00"}, {"z.z", "s3c"}, {".z", "s3c"}, {"z/Z", "s3c"},
+			{"Z", `s3c'$`}, {"Z", `s3c\`}, {"Z", "s3c\rx"}, {"Z", "s3c\xff"}, {"Z", "s3c\x00"}, {"z.z", "s3c"}, {".z", "s3c"},
 		} {
 			dir := fmt.Sprint("/bad", i)
 			texts{"A": "1", row.name: row.value}.write(t, n, dir)
