@@ -77,7 +77,7 @@ func TestReadAuth(t *testing.T) {
 }
 
 // Flags can have values for all groups or for one group, and defaults.
-func TestEntries(t *testing.T) {
+func TestPlaces(t *testing.T) {
 	t.Parallel()
 	flags := func(redis ...string) *agentFlags {
 		f := &agentFlags{}
