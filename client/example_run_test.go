@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"log"
 	"net"
 	"time"
 
@@ -11,22 +12,26 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// Every error names the operation, the path and the cause.
-func ExampleOpError() {
+// StartFakeNode serves an empty store for the examples.
+func StartFakeNode() (addr string, stop func()) {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	srv := grpc.NewServer()
 	store := &fakeCluster{files: make(map[string]*doozerpb.File), known: make(map[uint64]bool),
 		results: make(map[[2]uint64]*doozerpb.Response), applied: make(map[[2]uint64]int), changed: make(chan struct{})}
 	doozerpb.RegisterDoozerServer(srv, &fakeService{n: &fakeNode{c: store, id: 1}})
 	go srv.Serve(lis)
-	defer srv.Stop()
+	return lis.Addr().String(), srv.Stop
+}
 
+// Every error names the operation, the path and the cause.
+func ExampleOpError() {
+	addr, stop := StartFakeNode()
+	defer stop()
 	ctx := context.Background()
-	c, err := Open(ctx, lis.Addr().String(), WithTimeout(time.Minute))
+	c, err := Open(ctx, addr, WithTimeout(time.Minute))
 	if err != nil {
 		fmt.Println(err)
 		return

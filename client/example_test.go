@@ -11,10 +11,16 @@ import (
 	"github.com/doozer-store/doozer/client"
 )
 
+// startNode stands in for your cluster.
+var startNode = client.StartFakeNode
+
 // Open a client, write a file and read it back.
 func Example() {
+	target, stop := startNode() // in a program, a key file or "h1:8046,h2:8046"
+	defer stop()
+
 	ctx := context.Background()
-	c, err := client.Open(ctx, "127.0.0.1:8046,127.0.0.1:8047")
+	c, err := client.Open(ctx, target)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -27,6 +33,7 @@ func Example() {
 		log.Fatal(err)
 	}
 	fmt.Printf("%s at rev %d\n", f.Value, f.Rev)
+	// Output: hello at rev 1
 }
 
 // Compare and set: write a new value only if the file has not changed since it was

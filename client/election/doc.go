@@ -1,19 +1,24 @@
 // Package election elects one leader among any number of candidates.
 //
-//	err := election.Run(ctx, s, "scheduler", addr, func(ctx context.Context, l *election.Leadership) error {
+//	s, err := session.Open(ctx, c) // c is from client.Open; a program needs one of each
+//	defer s.Close()
+//
+//	err = election.Run(ctx, s, "scheduler", addr, func(ctx context.Context, l *election.Leadership) error {
 //		return schedule(ctx, l.Term()) // until ctx is done
 //	})
 //
-// Candidates wait in a queue, and the first one leads. Each leader has a term,
-// which is larger than the terms of all earlier leaders. The store rejects writes
-// that a former leader makes with Leadership.Set or Leadership.Txn. Include the
-// term in requests to other systems, so that these systems can reject a former
-// leader too.
+// [Run] calls the function whenever this program leads. The leader publishes a value, here its
+// address, which any program can read with [Current] or [Observe].
 //
-// The leader is published in the file /lock/<name>/val as
-// {"v":1,"term":..,"value":..}. The file is deleted when the leader leaves the queue.
-// Campaign returns only after the store has accepted this file. So a candidate
-// whose session has expired never becomes the leader.
+// # Terms
+//
+// Candidates wait in a queue, and the first one leads. Each leader has a term, which is larger than
+// all earlier ones. The store rejects writes that a former leader makes with Leadership.Set or
+// Leadership.Txn. Give other systems the term as a fencing token, so that they can do the same.
+//
+// The term and the value are in the file /lock/<name>/val, as {"v":1,"term":..,"value":..}, until
+// the leader leaves the queue. Campaign returns only after the store has accepted this file. So a
+// candidate whose session has expired never becomes the leader.
 //
 // If a leader's entry in the queue is deleted by hand, the leadership is lost within
 // a heartbeat. After any other loss, the entry leaves the queue with Resign, and

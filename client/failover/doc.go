@@ -1,20 +1,17 @@
-// Package failover follows and operates groups of Redis servers. Programs that don't use Redis need
-// nothing from it.
-//
-// Each group has one master that all clients agree on, and replicas that can take over
-// when the master fails. Two masters can accept writes at the same time only if the old
-// one's agent fails while its host is cut off, for at most [Conf.GraceLagS] plus two
-// seconds. Conf.Strict prevents even that.
-//
-// A program finds the master with a [Follower], which keeps a [View] of the group up to
-// date. Package redisdial does the same for go-redis.
+// Package failover finds the master of a group of Redis servers, and operates such groups.
 //
 //	f, err := failover.Follow(ctx, c, "orders")
 //	defer f.Close()
 //	v, err := f.Wait(ctx, func(v failover.View) bool { ok, _ := v.Serving(); return ok })
 //	fmt.Println(v.Register.Addr)
 //
-// [Init], [SetConf], [Ask] and [Remove] are for operators.
+// A [Follower] keeps a [View] of the group up to date. Package redisdial connects go-redis to its
+// master. [Init], [SetConf], [Ask] and [Remove] are for operators. Most other names describe the
+// group's files.
+//
+// Each group has one master that all clients agree on, and replicas that can take over when the
+// master fails. Two masters can accept writes at the same time only if the old one's agent fails
+// while its host is cut off, for at most Conf.GraceLagS plus two seconds. Conf.Strict prevents that.
 //
 // # How it works
 //

@@ -9,9 +9,9 @@ import (
 // Dir is the directory of all groups.
 const Dir = "/redis"
 
-// SecretDir contains the secret of each group, which only the group's agents may
+// secretDir contains the secret of each group, which only the group's agents may
 // read. It is outside Dir because clients read Dir.
-const SecretDir = "/redis-secret"
+const secretDir = "/redis-secret"
 
 // Paths returns the paths of a group's files. Its value is the group's name.
 type Paths string
@@ -56,7 +56,7 @@ func (p Paths) Cmd() string { return p.dir() + "/cmd" }
 
 // Secret returns the path of the key that authenticates the agents of the group to
 // each other.
-func (p Paths) Secret() string { return SecretDir + "/" + string(p) }
+func (p Paths) Secret() string { return secretDir + "/" + string(p) }
 
 // Node returns the path of a node's addresses.
 func (p Paths) Node(name string) string { return p.dir() + "/node/" + name }

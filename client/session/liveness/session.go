@@ -46,10 +46,8 @@ var (
 // to a file that matches glob. Await need not be linearizable, but its result must
 // describe the state at a single rev.
 type Store interface {
-	Get(ctx context.Context, path string, opts ...client.ReadOption) (client.File, error)
-	Walk(ctx context.Context, glob string, opts ...client.ReadOption) iter.Seq2[client.File, error]
+	Reader
 	Txn(ctx context.Context, t client.Txn) (int64, error)
-	Rev(ctx context.Context, opts ...client.ReadOption) (int64, error)
 	Await(ctx context.Context, a client.Await) (client.Awaited, error)
 	Wait(ctx context.Context, glob string, from int64) (client.Event, error)
 	Watch(ctx context.Context, glob string, opts ...client.WatchOption) iter.Seq2[client.Event, error]

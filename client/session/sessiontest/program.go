@@ -8,7 +8,6 @@ import (
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/liveness"
 )
 
 // TTL is the TTL of the sessions that Start opens.
@@ -26,9 +25,7 @@ type Program struct {
 func Start(t testing.TB, st *fakestore.Store, opts ...session.Option) *Program {
 	t.Helper()
 	c := st.Client()
-	base := time.Now()
-	opts = append([]session.Option{session.TTL(TTL), session.Anonymous(),
-		liveness.WithClock(func() time.Duration { return time.Since(base) })}, opts...)
+	opts = append([]session.Option{session.TTL(TTL), session.Anonymous()}, opts...)
 	s, err := session.Open(t.Context(), c, opts...)
 	if err != nil {
 		t.Fatal(err)
