@@ -22,7 +22,7 @@
 //	MaxSilence + Election <= Outage
 //	Outage = Lasts - Term - (Interval + Jitter + 2*Delay + Retry)
 //
-// TestSafetyInequality and TestSurvivalInequality in package session check them.
+// TestSafetyInequality and TestSurvivalInequality in package liveness check them.
 // The HTTP clients have their own formulas: Timing in clients/python/doozer/_timing.py,
 // and sessionTimes in clients/js/src/session.js.
 package timing

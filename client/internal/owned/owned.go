@@ -80,7 +80,7 @@ func TryCreate(ctx context.Context, owner *session.Session, dir string, value []
 	s.AfterSweep("owned files", DeleteOrphans)
 	if path.Dir(dir) == FlagReports {
 		// It has no Reaper, and the caller's rights may end with it.
-		s.AfterSweep(dir, func(ctx context.Context, st session.Store) error { return deleteOrphans(ctx, st, dir+"/*") })
+		s.AfterSweep(dir, func(ctx context.Context, st liveness.Store) error { return deleteOrphans(ctx, st, dir+"/*") })
 	}
 	gen, err := s.Generation(ctx)
 	if err != nil {
@@ -266,7 +266,7 @@ const (
 // its own session, so all orphans there are deleted at once.
 //
 // It skips each of Services, Barriers and FlagReports unless the caller may read all of it.
-func DeleteOrphans(ctx context.Context, st session.Store) error {
+func DeleteOrphans(ctx context.Context, st liveness.Store) error {
 	return deleteOrphans(ctx, st, livestate.OwnedSweeps()...)
 }
 

@@ -32,7 +32,7 @@ type turnResponse struct {
 // The caller holds the lock if a read of the queue or an Await shows too few entries ahead of
 // its own, and a later read finds its session. Sessions never return, so both existed at
 // that rev. It may rely on the lock until lasts_ms after it first sent its last
-// acknowledged heartbeat. This is the deadline of package session, so
+// acknowledged heartbeat. This is the deadline of package liveness, so
 // client/session/SAFETY.md applies.
 func (c *call) awaitTurn(r heartbeatAck, own *lockqueue.Entry, wait time.Duration) (int, any, error) {
 	start := time.Now()

@@ -11,8 +11,8 @@ import (
 	"github.com/doozer-store/doozer/internal/timing"
 )
 
-// Option configures a session.
-type Option func(*Config)
+// Option configures a session. It is an alias, so that session.Open accepts it too.
+type Option = func(*Config)
 
 // Config collects the options. Those of package session set the exported fields.
 type Config struct {
