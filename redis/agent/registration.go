@@ -9,7 +9,6 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/redis/policy"
 	"github.com/doozer-store/doozer/redis/promise"
@@ -96,7 +95,7 @@ func (r *registration) update(ctx context.Context, v *failover.View, want failov
 		r.promises.Reset()
 	}
 	_, err := r.commit(ctx, client.Txn{
-		If: []client.Cond{cond, client.Exists(session.PathOf(want.Session))},
+		If: []client.Cond{cond, client.Exists(liveness.PathOf(want.Session))},
 		Do: []client.Op{client.SetOp(r.paths.Node(want.Name), want.Encode())},
 	})
 	if err != nil {

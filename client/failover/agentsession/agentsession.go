@@ -9,7 +9,6 @@ import (
 	"fmt"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/internal/format/livestate"
 )
@@ -19,12 +18,12 @@ func Who(group, node string) string { return livestate.AgentPrefix + group + "/"
 
 // Only returns a store whose Get finds only the sessions of a node's agent. A caller that
 // deletes a session at the rev that it has read there can end no other.
-func Only(st session.Store, group, node string) session.Store {
+func Only(st liveness.Store, group, node string) liveness.Store {
 	return agentSessionStore{st, Who(group, node)}
 }
 
 type agentSessionStore struct {
-	session.Store
+	liveness.Store
 	who string
 }
 

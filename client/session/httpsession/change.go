@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/internal/format/livestate"
 	doozerpb "github.com/doozer-store/doozer/proto"
@@ -38,7 +37,7 @@ func (f *sessionFile) write() client.Op {
 // readFile reads the session that the request names, if it belongs to the caller.
 func (c *call) readFile() (*sessionFile, error) {
 	var epoch uint64
-	path := session.PathOf(c.Session)
+	path := liveness.PathOf(c.Session)
 	file, err := c.st.Get(c.ctx, path, client.Served(func(h client.Header) { epoch = h.Epoch }))
 	if err != nil {
 		return nil, err
@@ -67,7 +66,7 @@ func (c *call) readSession() (*sessionFile, error) {
 }
 
 func (c *call) sessionLost(why string) error {
-	return newError(doozerpb.Code_NOENT, session.PathOf(c.Session), "the session and its locks are lost: %s", why)
+	return newError(doozerpb.Code_NOENT, liveness.PathOf(c.Session), "the session and its locks are lost: %s", why)
 }
 
 // change applies the request at most once, together with a heartbeat, and returns

@@ -8,7 +8,6 @@ import (
 
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/internal/recipe"
-	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/internal/timing"
@@ -16,7 +15,7 @@ import (
 
 // An entryReaper waits until a session is gone, and then deletes its queue entries.
 type entryReaper struct {
-	st session.Store
+	st liveness.Store
 	id string
 }
 
@@ -48,7 +47,7 @@ type heartbeatTimeout struct {
 
 func (h heartbeatTimeout) run(task context.Context) {
 	<-task.Done()
-	if _, err := h.st.Get(h.service, session.PathOf(h.id)); err != nil {
+	if _, err := h.st.Get(h.service, liveness.PathOf(h.id)); err != nil {
 		return // usually the program has closed its session
 	}
 	if dead, _ := liveness.Challenge(h.service, h.st, h.id); dead {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/internal/format/livestate"
@@ -191,7 +190,7 @@ func (c *call) listQueue() (int, any, error) {
 	q := queueResponse{Places: []placeInfo{}}
 	for i, e := range state.Entries {
 		var owner liveness.Record
-		if f, err := c.st.Get(c.ctx, session.PathOf(e.Session), client.Local()); err == nil {
+		if f, err := c.st.Get(c.ctx, liveness.PathOf(e.Session), client.Local()); err == nil {
 			owner, _ = liveness.ParseRecord(f.Value) // who and host are optional
 		}
 		q.Places = append(q.Places, placeInfo{i < state.Holders, e.Rev, e.Session, owner.Who, owner.Host, e.Why, e.Since.UTC()})

@@ -6,7 +6,6 @@ import (
 	"net/http"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/internal/sys/random"
@@ -39,15 +38,15 @@ func (c *call) acknowledge(f *sessionFile) heartbeatAck {
 
 // openSession serves POST /v1/sessions.
 func (c *call) openSession() (int, any, error) {
-	ttl := cmp.Or(c.TTLms, session.DefaultTTL.Milliseconds())
-	if least, most := session.MinTTL.Milliseconds(), session.MaxTTL.Milliseconds(); ttl < least || ttl > most {
+	ttl := cmp.Or(c.TTLms, liveness.DefaultTTL.Milliseconds())
+	if least, most := liveness.MinTTL.Milliseconds(), liveness.MaxTTL.Milliseconds(); ttl < least || ttl > most {
 		return 0, nil, badRequest("ttl_ms is %d: use a number from %d to %d", ttl, least, most)
 	}
 	if err := c.authorize(HaveSession, ""); err != nil {
 		return 0, nil, err
 	}
 	c.Session = random.Hex(idSize)
-	f := &sessionFile{path: session.PathOf(c.Session)}
+	f := &sessionFile{path: liveness.PathOf(c.Session)}
 	f.Record = liveness.Record{V: 1, TTLms: ttl, Beat: 1, Mark: c.Mark, Who: c.Who, Host: c.Host}
 	f.By = c.identity
 	if _, err := c.st.Rev(c.ctx, client.Served(func(h client.Header) { f.Epoch = h.Epoch })); err != nil {

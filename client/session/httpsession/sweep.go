@@ -12,7 +12,6 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/internal/recipe"
-	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/client/session/lockqueue"
 	"github.com/doozer-store/doozer/internal/format/livestate"
@@ -25,7 +24,7 @@ import (
 //
 // Sessions end on a separate goroutine, so no number of files delays that. Errors are ignored,
 // because the next round tries again.
-func Sweep(ctx context.Context, st session.Store, due func() bool) {
+func Sweep(ctx context.Context, st liveness.Store, due func() bool) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -44,7 +43,7 @@ func Sweep(ctx context.Context, st session.Store, due func() bool) {
 
 // endSessions ends expired sessions until ctx is done. Unlike in liveness.Sweep, a round doesn't
 // wait for its verdicts. So a session with a TTL of an hour delays the end of no other.
-func endSessions(ctx context.Context, st session.Store) {
+func endSessions(ctx context.Context, st liveness.Store) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	checks := taskSet[expiryCheck]{ctx: ctx, wg: &wg}
@@ -53,7 +52,7 @@ func endSessions(ctx context.Context, st session.Store) {
 		list, _ := recipe.List(ctx, st, livestate.SessionGlob())
 		seen = observeSessions(list, seen)
 		for _, id := range quietSessions(ctx, st, list, seen) {
-			checks.keepRunning(id, 2*session.MaxTTL, func() expiryCheck { return expiryCheck{st, id} })
+			checks.keepRunning(id, 2*liveness.MaxTTL, func() expiryCheck { return expiryCheck{st, id} })
 		}
 		if sleep.For(ctx, quietTime) != nil {
 			return
@@ -63,7 +62,7 @@ func endSessions(ctx context.Context, st session.Store) {
 
 // An expiryCheck watches a session until it sends a heartbeat or expires.
 type expiryCheck struct {
-	st session.Store
+	st liveness.Store
 	id string
 }
 
@@ -92,7 +91,7 @@ func observeSessions(list []client.File, before map[string]sessionObservation) m
 // quietSessions returns the ids of the sessions that can expire, and have been quiet for maxQuiet,
 // or for more than a sixth of their TTL. That spares most live sessions with long TTLs, and still
 // ends a dead one within 2*quietTime and 1.2 TTL. It omits the current sessions of Redis agents.
-func quietSessions(ctx context.Context, st session.Store, list []client.File, seen map[string]sessionObservation) (ids []string) {
+func quietSessions(ctx context.Context, st liveness.Store, list []client.File, seen map[string]sessionObservation) (ids []string) {
 	var agents []string
 	for _, f := range list {
 		quiet := seen[f.Path].quiet
@@ -117,7 +116,7 @@ func quietSessions(ctx context.Context, st session.Store, list []client.File, se
 // still be serving, and the end of its session would close its gate when they return.
 //
 // A group names one session for each server and one for its master, so only those can remain.
-func withoutAgents(ctx context.Context, st session.Store, ids []string) []string {
+func withoutAgents(ctx context.Context, st liveness.Store, ids []string) []string {
 	if len(ids) == 0 {
 		return nil
 	}
@@ -136,7 +135,7 @@ func withoutAgents(ctx context.Context, st session.Store, ids []string) []string
 
 // deleteLeftovers deletes files whose sessions are gone, and reports whether some may remain.
 // Instances of services go a third at a time.
-func deleteLeftovers(ctx context.Context, st session.Store) (more bool) {
+func deleteLeftovers(ctx context.Context, st liveness.Store) (more bool) {
 	w := &writeRecorder{Store: st}
 	err := errors.Join(owned.DeleteOrphans(ctx, w), lockqueue.DeleteUnused(ctx, st))
 	return w.wrote || recipe.Transient(err)
@@ -144,7 +143,7 @@ func deleteLeftovers(ctx context.Context, st session.Store) (more bool) {
 
 // A writeRecorder is a store for one goroutine. It records whether a transaction has succeeded.
 type writeRecorder struct {
-	session.Store
+	liveness.Store
 	wrote bool
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
-	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/internal/format/livestate"
 )
@@ -60,7 +59,7 @@ func (w *waiter) tidyDead(ctx context.Context) bool {
 }
 
 // matchConf is checkConf without the cache.
-func (sp *Spec) matchConf(ctx context.Context, st session.Store) (client.Cond, []client.Op, error) {
+func (sp *Spec) matchConf(ctx context.Context, st liveness.Store) (client.Cond, []client.Op, error) {
 	want := sp.conf()
 	path := ConfPath(sp.Name)
 	f, err := st.Get(ctx, path)
@@ -95,7 +94,7 @@ func (w *waiter) remember() { w.s.Remember(w.sp.root(), w.cached) }
 
 // ReadConf returns the configuration of a queue. If the queue is not in use, the
 // error wraps client.ErrNotExist.
-func ReadConf(ctx context.Context, st session.Store, name string) (Conf, error) {
+func ReadConf(ctx context.Context, st liveness.Store, name string) (Conf, error) {
 	conf, _, err := readConf(ctx, st, name)
 	return conf, err
 }
@@ -124,7 +123,7 @@ func readConf(ctx context.Context, st liveness.Reader, name string, opts ...clie
 //
 // If the queue is not in use, the error wraps client.ErrNotExist. If it has another
 // mode, the error wraps ErrConf.
-func SetLimit(ctx context.Context, st session.Store, name, mode string, limit int) error {
+func SetLimit(ctx context.Context, st liveness.Store, name, mode string, limit int) error {
 	if err := checkLimit(limit); err != nil {
 		return err
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
-	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/liveness"
 	"github.com/doozer-store/doozer/internal/format/livestate"
 	"github.com/doozer-store/doozer/internal/timing"
@@ -35,7 +34,7 @@ const tidyConcurrency = 256
 // removalTxn returns a transaction that deletes entries of one session, if its file is missing.
 func removalTxn(list ...Entry) client.Txn {
 	t := client.Txn{Message: "its session has ended"}
-	t.If = append(t.If, client.Missing(session.PathOf(list[0].Session)))
+	t.If = append(t.If, client.Missing(liveness.PathOf(list[0].Session)))
 	for _, e := range list {
 		t.If = append(t.If, client.Unchanged(e.Path, e.Rev))
 		t.Do = append(t.Do, client.DelOp(e.Path))
@@ -65,7 +64,7 @@ func (w *waiter) removeEntriesOf(ctx context.Context, id string) error {
 
 // removeEntry deletes an entry whose session is gone. A failed condition and an unknown outcome
 // are not errors, because the next read of the queue shows the result.
-func removeEntry(ctx context.Context, st session.Store, e Entry) error {
+func removeEntry(ctx context.Context, st liveness.Store, e Entry) error {
 	_, err := st.Txn(ctx, removalTxn(e))
 	if errors.Is(err, client.ErrRevMismatch) || errors.Is(err, client.ErrUnknownOutcome) {
 		return nil
@@ -126,8 +125,8 @@ func (w *waiter) removeDead(ctx context.Context, list []Entry, limit int) (left 
 //
 // If the clock of the previous leader was ahead, all new timestamps are equal for a
 // while. They show nothing about heartbeats, so such a session counts as overdue.
-func Overdue(ctx context.Context, st session.Store, id string, list []Entry, limit int) (overdue []Entry, err error) {
-	own, err := st.Get(ctx, session.PathOf(id))
+func Overdue(ctx context.Context, st liveness.Store, id string, list []Entry, limit int) (overdue []Entry, err error) {
+	own, err := st.Get(ctx, liveness.PathOf(id))
 	if err != nil {
 		return nil, err
 	}
@@ -144,11 +143,11 @@ func Overdue(ctx context.Context, st session.Store, id string, list []Entry, lim
 }
 
 // isOverdue is Overdue for one entry. own is the caller's session file.
-func isOverdue(ctx context.Context, st session.Store, e Entry, own client.File) (bool, error) {
+func isOverdue(ctx context.Context, st liveness.Store, e Entry, own client.File) (bool, error) {
 	if e.Session == "" {
 		return false, nil
 	}
-	f, err := st.Get(ctx, session.PathOf(e.Session))
+	f, err := st.Get(ctx, liveness.PathOf(e.Session))
 	if errors.Is(err, client.ErrNotExist) {
 		return true, nil
 	}
@@ -162,7 +161,7 @@ func isOverdue(ctx context.Context, st session.Store, e Entry, own client.File) 
 
 // RemoveEntries deletes the entries of a session whose file is gone, and the files of
 // the queues that are then empty.
-func RemoveEntries(ctx context.Context, st session.Store, id string) error {
+func RemoveEntries(ctx context.Context, st liveness.Store, id string) error {
 	list, err := EntriesOf(ctx, st, id, "")
 	for _, e := range list {
 		err = errors.Join(err, removeEntry(ctx, st, e))
@@ -175,7 +174,7 @@ func RemoveEntries(ctx context.Context, st session.Store, id string) error {
 // sessions of processes that have exited on this host, the entries of sessions that
 // are gone, and the files of empty queues. The cluster's leader also does this
 // periodically, and deletes expired sessions too.
-func Clean(ctx context.Context, st session.Store) error {
+func Clean(ctx context.Context, st liveness.Store) error {
 	if err := liveness.EndExited(ctx, st); err != nil {
 		return err
 	}
@@ -183,11 +182,11 @@ func Clean(ctx context.Context, st session.Store) error {
 }
 
 // DeleteUnused is like Clean, but ends no session, and tidies many queues at once.
-func DeleteUnused(ctx context.Context, st session.Store) error {
+func DeleteUnused(ctx context.Context, st liveness.Store) error {
 	return deleteUnused(ctx, st, tidyConcurrency)
 }
 
-func deleteUnused(ctx context.Context, st session.Store, concurrency int) error {
+func deleteUnused(ctx context.Context, st liveness.Store, concurrency int) error {
 	// Read the entries before the sessions. If the session of an entry is then missing, it can't
 	// return, because ids are not reused.
 	queues, err := readQueues(ctx, st, livestate.LockSweep())
@@ -223,10 +222,10 @@ func deleteUnused(ctx context.Context, st session.Store, concurrency int) error 
 
 // deleteUnused deletes the entries of sessions that are gone, and tidies the queue if no others
 // remain. alive has the paths of all sessions. It keeps a user's file with the name of an entry.
-func (s *State) deleteUnused(ctx context.Context, st session.Store, alive map[string]bool) error {
+func (s *State) deleteUnused(ctx context.Context, st liveness.Store, alive map[string]bool) error {
 	left := len(s.Entries)
 	for _, e := range s.Entries {
-		if e.Session == "" || e.V != entryVersion || alive[session.PathOf(e.Session)] {
+		if e.Session == "" || e.V != entryVersion || alive[liveness.PathOf(e.Session)] {
 			continue
 		}
 		if err := removeEntry(ctx, st, e); err != nil {
@@ -247,7 +246,7 @@ func (s *State) deleteUnused(ctx context.Context, st session.Store, alive map[st
 // leader has left behind. The next users of the queue write them again. If there
 // are files below val, Tidy keeps everything: "doozer run" uses them to show what
 // ran last.
-func Tidy(ctx context.Context, st session.Store, name string) error {
+func Tidy(ctx context.Context, st liveness.Store, name string) error {
 	conf, val := ConfPath(name), ValuePath(name)
 	unused := client.Missing(livestate.EntryDir(name)) // a directory exists only while it contains files
 	_, err := st.Txn(ctx, client.Txn{
@@ -265,7 +264,7 @@ func Tidy(ctx context.Context, st session.Store, name string) error {
 
 // tidyWithValue is Tidy for a queue whose val exists. It keeps a file that no leader
 // has written, or that has a memo.
-func tidyWithValue(ctx context.Context, st session.Store, name string) error {
+func tidyWithValue(ctx context.Context, st liveness.Store, name string) error {
 	val, err := st.Get(ctx, ValuePath(name))
 	if err != nil {
 		return err
