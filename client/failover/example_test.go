@@ -13,7 +13,7 @@ import (
 // dial replaces client.Open(ctx, "/etc/web.key"). In its store, the group "orders" has a master.
 func dial() session.Store {
 	st := fakestore.New()
-	master := failover.Register{State: failover.Running, Node: "a", Addr: "10.0.0.1:6379"}
+	master := failover.Register{State: failover.Running, Node: "a", Addr: "10.0.0.1:6379", Session: "agent-a"}
 	st.Set("/redis/orders/master", string(master.Encode()))
 	return st.Client()
 }
