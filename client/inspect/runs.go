@@ -197,10 +197,11 @@ func (row *RunRow) isUnused() bool {
 }
 
 // isFailing reports whether the holder's command has failed, and has not run for provingTime since.
-// Before the first restart, the exit status in the slot belongs to an earlier holder.
+// Before the first restart, the exit status in the slot belongs to an earlier holder. Just after a
+// node's outage, now is the start of that outage, which can be long before the restart.
 func isFailing(s *runslot.Slot, now time.Time) bool {
 	hasFailed := s.Exit != nil && *s.Exit != 0
-	return hasFailed && (s.State == runslot.Backoff || s.Restarts > 0 && now.Sub(s.Since) < provingTime)
+	return hasFailed && (s.State == runslot.Backoff || s.Restarts > 0 && now.Sub(s.Since).Abs() < provingTime)
 }
 
 func (ps *PinnedStore) runProblems(ctx context.Context) (found []Problem, err error) {
