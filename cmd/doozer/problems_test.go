@@ -264,7 +264,7 @@ func TestProblemsOfAllKinds(t *testing.T) {
 	for _, in := range incidents {
 		t.Run(in.name, func(t *testing.T) {
 			if !in.isQuick {
-				need.Slow(t)
+				need.Tier(t, need.All)
 			}
 			withFleet(t, in.rights, func(f *fleet) {
 				in.cause(f)
@@ -291,7 +291,7 @@ func TestProblemsOfAllKinds(t *testing.T) {
 
 // Each problem names a way to retire its subject, and that ends it.
 func TestRetiringEndsProblems(t *testing.T) {
-	need.Slow(t)
+	need.Tier(t, need.All)
 	for _, in := range incidents {
 		t.Run(in.name, func(t *testing.T) {
 			withFleet(t, in.rights, func(f *fleet) {
@@ -482,7 +482,7 @@ func TestFailedJobWithoutItsLock(t *testing.T) {
 }
 
 func TestHarmlessEvents(t *testing.T) {
-	need.Slow(t)
+	need.Tier(t, need.All)
 	for name, event := range harmlessEvents {
 		t.Run(name, func(t *testing.T) {
 			withFleet(t, "--read '/**'", func(f *fleet) {
