@@ -8,7 +8,7 @@ import (
 
 // Number is the version of the programs, the packages and the clients. After a change,
 // "make version" copies it to the clients.
-const Number = "0.10.0"
+const Number = "0.11.0"
 
 // commitLen is the number of digits to which Go shortens a commit.
 const commitLen = 12

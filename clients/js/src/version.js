@@ -1,3 +1,3 @@
 // The version of the client. "make version" writes it.
 
-export const VERSION = '0.10.0'
+export const VERSION = '0.11.0'

@@ -34,7 +34,7 @@ from ._lock import Lock
 from ._registry import Registration
 from ._watch import Update, Watch
 
-__version__ = "0.10.0"  # "make version" writes it.
+__version__ = "0.11.0"  # "make version" writes it.
 
 __all__ = [
     "Busy",
