@@ -18,7 +18,7 @@ const (
 	ExecLocks  = "exec."
 )
 
-// IsBuiltinLock reports whether name is that of one of doozer's own locks. A name that a user has
+// IsBuiltinLock reports whether the named lock is doozer's own. A lock whose name a user has
 // chosen with 'doozer exec --lock' is not.
 func IsBuiltinLock(name string) bool {
 	return strings.HasPrefix(name, OnceLocks) || strings.HasPrefix(name, QueueLocks) || strings.HasPrefix(name, ExecLocks)
