@@ -191,6 +191,7 @@ func (f *Follower) followSessions(want map[string]bool) {
 func (f *Follower) followSession(ctx context.Context, id string, s *followedSession) {
 	path := session.PathOf(id)
 	for ctx.Err() == nil {
+		began := time.Now()
 		file, err := f.st.Get(ctx, path)
 		if errors.Is(err, client.ErrNotExist) {
 			f.updateSession(s, false, 0)
@@ -202,7 +203,8 @@ func (f *Follower) followSession(ctx context.Context, id string, s *followedSess
 				return
 			}
 		}
-		_ = sleep.For(ctx, freshInterval(f.View().Conf.TTL()))
+		// Pause only after a quick failure, because the end of the session goes unseen meanwhile.
+		_ = sleep.For(ctx, min(freshInterval(f.View().Conf.TTL()), sessionWatch)-time.Since(began))
 	}
 }
 

@@ -69,6 +69,35 @@ func TestFollower(t *testing.T) {
 	})
 }
 
+// TestFollowerSeesEndOfSession checks that the view shows the end of a session at once, also just
+// after the Follower has replaced its watch.
+func TestFollowerSeesEndOfSession(t *testing.T) {
+	for age := time.Duration(0); age < 3*sessionWatch; age += 500 * time.Millisecond {
+		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+			s, err := session.Open(t.Context(), st.Client(), session.Anonymous())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer s.Close()
+			st.Set(Paths("g").Node("a"), string(Node{Name: "a", Addr: "h:1", Session: s.ID()}.Encode()))
+			f, err := Follow(t.Context(), st.Client(), "g")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer f.Close()
+			synctest.Sleep(age)
+			if !f.View().Nodes[0].Alive {
+				t.Errorf("after %v, a live agent counts as dead", age)
+			}
+			s.Close()
+			synctest.Wait()
+			if f.View().Nodes[0].Alive {
+				t.Errorf("after %v, a dead agent counts as alive", age)
+			}
+		})
+	}
+}
+
 // TestFollowerBids checks that the view has only the bids of the current election,
 // and keeps them while the winner is being promoted.
 func TestFollowerBids(t *testing.T) {
