@@ -41,11 +41,23 @@ var jobSteps = []struct {
 
 // upgradeAgents restarts one agent after another with this version, the master's last.
 func upgradeAgents(g *group, master *host) {
+	sessionOf := func(h *host) string {
+		for _, n := range g.system.(*agents).follow.View().Nodes {
+			if n.Name == h.name {
+				return n.Session
+			}
+		}
+		return ""
+	}
 	upgrade := func(h *host) {
+		old := sessionOf(h)
 		h.agent = programs.Doozer(g.t)
 		h.signalSidecar(syscall.SIGTERM)
-		testbed.Eventually(g.t, outcomeLimit, "the agent has exited", func() (bool, string) {
-			return !h.sidecar.Load().Running(), h.name
+		// The end of the process is not enough, because the view can still show its session.
+		testbed.Eventually(g.t, outcomeLimit, "the new agent has a session", func() (bool, string) {
+			h.startSidecar()
+			now := sessionOf(h)
+			return now != "" && now != old, h.name
 		})
 		g.awaitRecovery()
 	}
