@@ -36,7 +36,10 @@ func TestSilentHostOfSubscribers(t *testing.T) {
 		{"ioredis", subscribeIORedis},
 	} {
 		t.Run(c.library, func(t *testing.T) {
-			last := c.subscribe(t, portsFromMaster(g))
+			// In the worst case, a library has chosen the Sentinel port on the master's host.
+			ports := portsFromMaster(g)
+			openOthers := dropPackets(t, ports[1:]...)
+			last := c.subscribe(t, ports)
 			receives := func(message string, limit time.Duration) {
 				testbed.Eventually(t, limit, "the subscriber gets a message "+message, func() (bool, string) {
 					g.host(g.master()).redis.Do("PUBLISH", "news", message)
@@ -44,6 +47,7 @@ func TestSilentHostOfSubscribers(t *testing.T) {
 				})
 			}
 			receives("at the start", testbed.RecoverLimit)
+			openOthers()
 
 			cut := time.Now()
 			silenceMaster(t, g)
@@ -70,6 +74,7 @@ func subscribeGoRedis(t *testing.T, ports []string) func() string {
 	c := redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName: groupName, SentinelAddrs: ports,
 		MaxRetries: -1, ReadTimeout: 3 * time.Second,
+		DialerRetries: 1,
 		Dialer: (&net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
 			return c.Control(func(fd uintptr) {
 				unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, 5000)
