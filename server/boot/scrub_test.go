@@ -357,12 +357,15 @@ func TestSingleNodeRepairs(t *testing.T) {
 func TestDamageReturns(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
 		n := c.single(time.Second)
-		for range 24 {
+		// The pauses are random, and last at least half of 1, 2, 4 and 8 minutes. So the rest of
+		// the test runs in the fourth pause only if it follows the fourth repair.
+		begin := time.Now()
+		for n.repairsMetric() < 4 && time.Since(begin) < 8*time.Minute {
 			c.harm("a", datadir.StateFile, flipBit)
 			synctest.Sleep(10 * time.Second)
 		}
-		if count := n.repairsMetric(); count < 3 || count > 4 {
-			t.Errorf("%d repairs in four minutes", count)
+		if count, took := n.repairsMetric(), time.Since(begin); count != 4 || took < 210*time.Second {
+			t.Fatalf("%d repairs in %v", count, took)
 		}
 		c.harm("a", datadir.StateFile, liveHarms["emptied"])
 		c.set("a", "/after", "1")
