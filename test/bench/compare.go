@@ -58,7 +58,7 @@ func parseComparison(args []string) (*comparison, error) {
 	})
 	fs.StringVar(&c.out, "out", "bench-results", "`directory` for table.json, which has every figure of every round")
 	fs.StringVar(&c.profile, "profile", "", "write profiles of doozer's nodes and clients below this `directory`; profiling distorts the figures")
-	fs.StringVar(&c.docs, "docs", "", "write the results to performance.md in this `directory`; without -rows, measure its tables except those of memory and Redis")
+	fs.StringVar(&c.docs, "docs", "", "write the results to performance.md in this `directory`; without -rows, measure its tables except those of memory, a large store, backups and Redis")
 	redis := fs.Bool("redis", false, "also measure Redis failover beside Sentinel")
 	fs.IntVar(&c.trials, "trials", 3, "`number` of trials of each fault of Redis")
 	list := fs.Bool("list", false, "list the names of all rows")

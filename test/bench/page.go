@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -93,12 +94,12 @@ func renderPage(dir string, block blockFunc) (string, error) {
 }
 
 // block is the blockFunc of the table. It replaces the blocks of pageParts together, so that they
-// never mix two runs. The exceptions are separateParts, which then name their run.
+// never mix two runs. Each of separateParts is replaced alone, and names its run.
 func (c *comparison) block(name, old string) (string, bool) {
 	if part := c.onlyPart(); part != "" && name != part {
 		return old, true
 	}
-	if name == memoryPart && c.onlyPart() == "" || name == "redis" && c.trials == 0 {
+	if slices.Contains(separateParts, name) && c.onlyPart() == "" || name == "redis" && c.trials == 0 {
 		return old, true // not measured
 	}
 	run := wrap("", fmt.Sprintf("Commit %s beside etcd %s, built with %s. Machine: %s.",

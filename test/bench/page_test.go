@@ -95,14 +95,17 @@ func TestThePageHasAllRows(t *testing.T) {
 	}
 }
 
-func TestMemoryAndRedisAreKeptUnlessMeasured(t *testing.T) {
-	const kept = "<!-- bench memory -->\nold\n<!-- /bench -->\n<!-- bench redis -->\nold\n<!-- /bench -->\n"
+func TestLongPartsAreKeptUnlessMeasured(t *testing.T) {
+	var kept string
+	for _, name := range []string{"memory", "million", "backup", "redis"} {
+		kept += "<!-- bench " + name + " -->\nold\n<!-- /bench -->\n"
+	}
 	c, path := withPage(t, kept+"<!-- bench alone -->\n<!-- /bench -->\n")
 	if err := c.writePage(); err != nil {
 		t.Fatal(err)
 	}
 	if page := readFile(t, path); !strings.HasPrefix(page, kept) || !strings.Contains(page, "set at a follower") {
-		t.Errorf("want the old tables of memory and Redis, and the new one of one caller:\n%s", page)
+		t.Errorf("want the old tables of the long parts, and the new one of one caller:\n%s", page)
 	}
 }
 
@@ -112,7 +115,7 @@ func TestTheMachineIsNamedOnce(t *testing.T) {
 		{"", "Xeon", "Xeon"},
 		{"^million-", "Xeon", "Xeon, as at the top"},
 		{"^million-", "EPYC", "Xeon, EPYC"},
-		{"", "EPYC", "EPYC"},
+		{"", "EPYC", "EPYC, as at the top"},
 	} {
 		c := mustCompare(t, "-docs", first.docs, "-rows", run.rows)
 		c.Machine = run.processor + ", data on ext4, a sync takes 2ms"
