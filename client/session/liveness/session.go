@@ -164,7 +164,7 @@ func (s *Session) Close() error {
 	return err
 }
 
-// Keep sends a last heartbeat, which marks the session as one that never expires.
+// Keep sends a last heartbeat, after which the session never expires.
 func (s *Session) Keep(ctx context.Context) error {
 	g, err := s.Generation(ctx)
 	if err != nil {
@@ -205,7 +205,7 @@ func (s *Session) Interval() time.Duration { return s.cfg.times.Interval }
 // Now returns the current time on the session's clock, to compare with deadlines.
 func (s *Session) Now() time.Duration { return s.cfg.clock() }
 
-// ID returns the id of the latest generation, which may have ended.
+// ID returns the id of the latest generation, which may be lost or closed.
 func (s *Session) ID() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

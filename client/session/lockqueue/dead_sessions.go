@@ -121,7 +121,7 @@ func (w *waiter) removeDead(ctx context.Context, list []Entry, limit int) (left 
 //
 // Overdue compares the timestamps that the store's leader has given to those
 // sessions and to the caller's, which has the given id. That proves nothing: only
-// liveness.Challenge can tell whether a session has expired.
+// liveness.Challenge proves that a session has expired.
 //
 // If the clock of the previous leader was ahead, all new timestamps are equal for a
 // while. They show nothing about heartbeats, so such a session counts as overdue.

@@ -41,7 +41,7 @@ func Sentinel(code doozerpb.Code) error {
 	return sentinels[doozerpb.Code_INTERNAL]
 }
 
-// Named returns the error for the code with the given name, or nil if there is none. The codes of
+// Named returns the error for the code with the given name, or nil for an unknown name. The codes of
 // package store have the same names.
 func Named(name string) error { return sentinels[doozerpb.Code(doozerpb.Code_value[name])] }
 

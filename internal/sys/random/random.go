@@ -1,4 +1,4 @@
-// Package random makes ids that nobody can guess.
+// Package random makes unpredictable ids.
 package random
 
 import (
