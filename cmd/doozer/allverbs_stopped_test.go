@@ -12,8 +12,9 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// quitter is a program that exits with 0 at SIGTERM, although its work is not done.
-const quitter = "trap 'exit 0' TERM; echo >began; sleep 1000 & wait"
+// quitter is a program that exits with 0 at SIGTERM, although its work is not done. Its child
+// writes the file, because a new child has the shell's handler for a moment, and would lose the signal.
+const quitter = "trap 'exit 0' TERM; (echo >began; exec sleep 1000) & wait"
 
 // stoppedVerbs lists how each verb shows that its command has not finished. NAME stands for a
 // name that no other row uses. The command is ./quitter.
