@@ -49,6 +49,9 @@ func TestRealCommandGets(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+			if verb == "run" { // a restart would write to the file again
+				args = append(args, "--backoff", "1h", "--max-backoff", "1h")
+			}
 			// The shell passes the descriptors 3, 4 and 9 to the command.
 			doozer := clitest.Command(t, append(append([]string{"-a", c.URI()}, args...), "--", "./caf\xe9", odd, "", odd)...)
 			sh := doozer
