@@ -8,15 +8,13 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 func TestNodeWithBlockedLog(t *testing.T) {
-	web, err := freePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	web := loopback.Addr(t)
 	signals := make(chan os.Signal, 1)
 	p := &program{stdout: io.Discard, stderr: output.Blocked(t), signals: signals}
 	status := make(chan int, 1)
