@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -132,7 +133,9 @@ func TestRestoreGC(t *testing.T) {
 // TestInterruptible checks that a signal that arrives twice within a moment, as
 // timeout(1) sends it, still leaves time to clean up. Errors of the cleanup must be
 // reported.
-func TestInterruptible(t *testing.T) {
+func TestInterruptible(t *testing.T) { synctest.Test(t, testInterruptible) }
+
+func testInterruptible(t *testing.T) {
 	stuck := errors.New("/data can't be removed")
 	for _, c := range []struct {
 		cleanup error
