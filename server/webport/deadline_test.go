@@ -1,16 +1,19 @@
 package webport
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net"
 	"net/http"
 	"os"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/doozer-store/doozer/internal/sys/memnet"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -62,7 +65,9 @@ func TestHalfAHeader(t *testing.T) {
 }
 
 // TestCloseAnswers: Close lets a pending request complete.
-func TestCloseAnswers(t *testing.T) {
+func TestCloseAnswers(t *testing.T) { synctest.Test(t, testCloseAnswers) }
+
+func testCloseAnswers(t *testing.T) {
 	begun, release := make(chan struct{}), make(chan struct{})
 	s, err := New(Config{Ready: succeed, Live: succeed, Metrics: prometheus.NewRegistry(), API: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		close(begun)
@@ -72,15 +77,16 @@ func TestCloseAnswers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	network := new(memnet.Net)
+	lis := network.Listen()
+	dial := func(ctx context.Context, _, addr string) (net.Conn, error) { return network.Dial(ctx, addr) }
+	browser := &http.Client{Transport: &http.Transport{DialContext: dial}}
+	defer browser.CloseIdleConnections()
 	served := make(chan error, 1)
 	answer := make(chan string, 1)
 	go func() { served <- s.Serve(lis) }()
 	go func() {
-		r, err := http.Get("http://" + lis.Addr().String() + "/v1/x")
+		r, err := browser.Get("http://" + lis.Addr().String() + "/v1/x")
 		if err != nil {
 			answer <- err.Error()
 			return
