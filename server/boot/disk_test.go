@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/internal/testutil/need"
@@ -17,14 +18,7 @@ import (
 func TestDataDirDeleted(t *testing.T) {
 	need.Slow(t)
 	remove := func(name string) func(string) error {
-		return func(dir string) (err error) {
-			for range 100 { // a node that has just started still creates files
-				if err = os.RemoveAll(filepath.Join(dir, name)); err == nil {
-					break
-				}
-			}
-			return err
-		}
+		return func(dir string) error { return os.RemoveAll(filepath.Join(dir, name)) }
 	}
 	for _, row := range []struct {
 		what   string
@@ -41,14 +35,12 @@ func TestDataDirDeleted(t *testing.T) {
 			return os.CopyFS(dir, os.DirFS(dir+".old"))
 		}, "another file"},
 	} {
-		t.Run(row.what, func(t *testing.T) {
-			t.Parallel()
-			dir := filepath.Join(t.TempDir(), "data")
-			n, err := Start(Config{DataDir: dir, Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", Web: "false"})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer n.Stop(t.Context())
+		simulateAs(t, row.what, func(t *testing.T, c *testCluster) {
+			c.spec = "a=" + c.addr()
+			n := c.startWith("a", c.config("a"))
+			dir := n.cfg.DataDir
+			c.ready()
+			synctest.Wait() // the node must neither write nor check its files during the change
 			if err := n.disk.checkFiles(); err != nil {
 				t.Fatalf("before the change: %v", err)
 			}
