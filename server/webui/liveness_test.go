@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/lock"
@@ -75,9 +74,10 @@ func (m *team) unwatchedLocks() {
 	m.lacks(".card", "db")
 }
 
-// stalledWatch withholds all changes from the page for longer than a holder's TTL.
+// stalledWatch withholds all changes from the page for longer than a holder's TTL. That is the
+// default of 15 s, because a busy machine would lose the lock with a shorter one.
 func (m *team) stalledWatch() {
-	_, err := lock.Acquire(m.t.Context(), m.session(session.TTL(3*time.Second), session.Who("migrate.sh")), "db")
+	_, err := lock.Acquire(m.t.Context(), m.session(session.Who("migrate.sh")), "db")
 	m.check(err)
 	var lists atomic.Int32
 	m.url = m.proxy(func(node http.Handler) http.Handler {
@@ -97,7 +97,7 @@ func (m *team) stalledWatch() {
 	m.shows(".card", "migrate.sh")
 	m.withoutDeaths(func() {
 		before := lists.Load()
-		poll.Until(m.t, "the page has asked for 5 s", func() bool { return lists.Load() > before+8 })
+		poll.Until(m.t, "the page has asked for 18 s", func() bool { return lists.Load() > before+30 })
 		m.shows(".card", "migrate.sh")
 	})
 }
