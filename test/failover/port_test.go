@@ -200,7 +200,7 @@ func TestTLSAndPassword(t *testing.T) {
 	set := func(user, password string, cfg *tls.Config) error {
 		rdb := redis.NewFailoverClient(&redis.FailoverOptions{
 			MasterName: "g1", SentinelAddrs: []string{addr}, SentinelUsername: user, SentinelPassword: password, TLSConfig: cfg,
-			MaxRetries: -1, DialerRetries: 1,
+			MaxRetries: -1, DialerRetries: 1, DialTimeout: replyLimit, ReadTimeout: replyLimit,
 		})
 		defer rdb.Close()
 		return rdb.Set(t.Context(), "k", "x", 0).Err()
