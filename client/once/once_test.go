@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/internal/format/livestate"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
@@ -169,6 +170,23 @@ func TestTries(t *testing.T) {
 		}
 		if s := list[0]; s.Name != "x" || s.Error != "no paper" || s.Output != "the end" || !s.Succeeded.IsZero() || s.Next.Sub(r.began) != 2*time.Hour {
 			t.Errorf("%+v", s)
+		}
+	})
+}
+
+// A job whose only program tries it again has that program at every rev. Now and List would
+// otherwise say that no program runs it.
+func TestTriesOfOneProgram(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		r := &runLog{began: time.Now(), err: errors.New("no paper")}
+		hourly, err := Period(time.Hour)
+		defer r.job(t, st, "a", Job{Schedule: schedule(t, hourly, err), Tries: 3, Retry: 5 * time.Minute})()
+		synctest.Sleep(90 * time.Minute)
+		r.expect(t, "a0#1 a5#2 a10#3 a60#1 a65#2 a70#3")
+		for _, ev := range st.Log() {
+			if ev.Del && strings.HasPrefix(ev.Path, livestate.EntryDir(lockName("x"))+"/") {
+				t.Errorf("the job has no program at rev %d", ev.Rev)
+			}
 		}
 	})
 }
