@@ -87,7 +87,6 @@ func loseTwoVolumes(n namespace) {
 // testFromPrevious begins with the manifests and the programs of 0.10.0.
 func testFromPrevious(n namespace) {
 	n.step("start 0.10.0", func(n namespace) {
-		n.pushRelease(*oldSource, "0.10.0")
 		n.run("cp -r %q/packaging/kubernetes ~/old", *oldSource)
 		n.edit("../old/image/kustomization.yaml", n.section("Build the image", "v1", "0.10.0")[1])
 		n.enter(n.section("Start the nodes", gitOpsSync, "kubectl apply -k ~/old")[0])

@@ -27,7 +27,10 @@ func TestKubernetes(t *testing.T) {
 	t.Run("round-2", func(t *testing.T) { testRound(newNamespace(t, 2, 4, 5), "doozer:?srv=doozer&key="+keyFile) })
 	t.Run("round-3", func(t *testing.T) { testRound(newNamespace(t, 3, 4, 5), "doozer:?ca=doozer:8046&key="+keyFile) })
 	t.Run("upkeep", func(t *testing.T) { testUpkeep(newNamespace(t, 4, 3, 5)) })
-	t.Run("from-previous", func(t *testing.T) { testFromPrevious(newNamespace(t, 1, 3, 4)) })
+	t.Run("from-previous", func(t *testing.T) {
+		shell{T: t}.pushRelease(*oldSource, "0.10.0") // it compiles, so it goes before the namespaces start
+		testFromPrevious(newNamespace(t, 1, 3, 4))
+	})
 	t.Run("gitops", func(t *testing.T) { testGitOps(newNamespace(t, 1, 2, 5)) })
 	t.Run("disaster", func(t *testing.T) { testDisaster(newNamespace(t, 2, 3, 4)) })
 	t.Run("machines", func(t *testing.T) { testMachines(newNamespace(t, 1, 2, 6)) })
