@@ -148,6 +148,28 @@ func TestStalledNode(t *testing.T) {
 	}
 }
 
+// After the outage of a database, many cron jobs have failed. A distant caller gets them all, and learns
+// which of them still have a machine.
+func TestProblemsWithManyFailedJobs(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		var files client.Txn
+		for i := range 300 {
+			files.Do = append(files.Do, client.SetOp(fmt.Sprintf("/once/j%03d", i), []byte(`{"v":1,"due":"2000-01-01T00:00:00Z","took_ms":1,"error":"no database"}`)))
+			if i%2 == 0 {
+				id := fmt.Sprintf("%032x", i)
+				files.Do = append(files.Do, client.SetOp(session.PathOf(id), []byte(`{"v":1,"ttl_ms":120000}`)),
+					client.SetOp(fmt.Sprintf("/lock/once/j%03d/e/%s-1", i, id), []byte(`{"v":1}`)))
+			}
+		}
+		if _, err := n.DB.Txn(t.Context(), files); err != nil {
+			t.Fatal(err)
+		}
+		n.Cluster.SlowClients(doozertest.Link{Delay: 20 * time.Millisecond})
+		const lastTwo = `.*once --now j298\n.*j299 failed\n[^\n]*\n *No machine runs it.*`
+		clitest.Step{Line: "problems", Status: cli.StatusCondition, Stdout: lastTwo, Stderr: " *"}.On(t, n)
+	})
+}
+
 // With a directory for each host, a distant caller checks them all. If it is too distant for that, it
 // still checks the other kinds.
 func TestProblemsWithManyDirectories(t *testing.T) {
