@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/client/internal/route"
+	"github.com/doozer-store/doozer/internal/sys/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -163,7 +164,8 @@ func (c *Client) statusOf(ctx context.Context, t route.Address, req *doozerpb.St
 }
 
 // requestStatus gives the node one timeout to accept a connection, and another one to
-// respond. Each of the two takes up to two round trips.
+// respond. Each of the two takes up to two round trips. A node that refuses the request as
+// overloaded is asked again within that time, because it would count as unreachable.
 func (c *Client) requestStatus(ctx context.Context, addr string, req *doozerpb.StatusRequest) (*doozerpb.StatusResponse, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -171,12 +173,20 @@ func (c *Client) requestStatus(ctx context.Context, addr string, req *doozerpb.S
 	late := time.AfterFunc(c.cfg.statusTimeout, func() { cancel(context.DeadlineExceeded) })
 	defer late.Stop()
 	restart := sync.OnceFunc(func() { late.Reset(c.cfg.statusTimeout) })
-	res, err := c.router.Nodes.Status(ctx, addr, req, grpc.WithStatsHandler(connectHook(restart)))
-	if err != nil && ctx.Err() != nil {
-		return nil, status.FromContextError(context.Cause(ctx)).Err()
+	for {
+		res, err := c.router.Nodes.Status(ctx, addr, req, grpc.WithStatsHandler(connectHook(restart)))
+		if err != nil && ctx.Err() != nil {
+			return nil, status.FromContextError(context.Cause(ctx)).Err()
+		}
+		pause := time.Duration(protoErrorIn(err).GetRetryMs()) * time.Millisecond
+		if pause == 0 || sleep.For(ctx, max(pause, minStatusPause)) != nil {
+			return res, err
+		}
 	}
-	return res, err
 }
+
+// minStatusPause spares a busy node, to which each request for its status is a new connection.
+const minStatusPause = 100 * time.Millisecond
 
 // connectHook is a stats.Handler that is called after the handshakes of TCP and TLS.
 type connectHook func()

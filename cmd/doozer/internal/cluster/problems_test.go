@@ -73,9 +73,7 @@ func TestProblemsOfNodes(t *testing.T) {
 
 // A key that can't see everything never gets a clean result, but does get its own problems.
 func TestProblemsWithNarrowRights(t *testing.T) {
-	t.Chdir(t.TempDir())
-	clitest.Of(Register, accessverbs.Register).OnCluster(t, doozertest.Options{Keys: true}, func(t *testing.T, n *clitest.Node) {
-		n.Addr = n.Cluster.KeyFile()
+	withKeys(t, func(t *testing.T, n *clitest.Node) {
 		clitest.Step{Line: "access add team --out team.key --read '/lock/team/**' --read '/session/*'"}.On(t, n)
 		clitest.Step{Line: "access add most --out most.key --read '/**' --except /lock/other"}.On(t, n)
 		blockLock(t, n, "other/db")
@@ -148,25 +146,85 @@ func TestStalledNode(t *testing.T) {
 	}
 }
 
-// After the outage of a database, many cron jobs have failed. A distant caller gets them all, and learns
-// which of them still have a machine.
-func TestProblemsWithManyFailedJobs(t *testing.T) {
-	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
-		var files client.Txn
-		for i := range 300 {
-			files.Do = append(files.Do, client.SetOp(fmt.Sprintf("/once/j%03d", i), []byte(`{"v":1,"due":"2000-01-01T00:00:00Z","took_ms":1,"error":"no database"}`)))
-			if i%2 == 0 {
-				id := fmt.Sprintf("%032x", i)
-				files.Do = append(files.Do, client.SetOp(session.PathOf(id), []byte(`{"v":1,"ttl_ms":120000}`)),
-					client.SetOp(fmt.Sprintf("/lock/once/j%03d/e/%s-1", i, id), []byte(`{"v":1}`)))
-			}
+// failJobs writes the records of failed cron jobs, from j000 on. Those with an even number have a machine.
+func failJobs(t *testing.T, n *clitest.Node, count int) {
+	var files client.Txn
+	for i := range count {
+		files.Do = append(files.Do, client.SetOp(fmt.Sprintf("/once/j%03d", i), []byte(`{"v":1,"due":"2000-01-01T00:00:00Z","took_ms":1,"error":"no database"}`)))
+		if i%2 == 0 {
+			id := fmt.Sprintf("%032x", i)
+			files.Do = append(files.Do, client.SetOp(session.PathOf(id), []byte(`{"v":1,"ttl_ms":120000}`)),
+				client.SetOp(fmt.Sprintf("/lock/once/j%03d/e/%s-1", i, id), []byte(`{"v":1}`)))
 		}
+	}
+	for range 2 { // the sessions have sent a heartbeat
 		if _, err := n.DB.Txn(t.Context(), files); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// withKeys runs test on a node with keys, in an empty directory.
+func withKeys(t *testing.T, test func(*testing.T, *clitest.Node)) {
+	t.Chdir(t.TempDir())
+	clitest.Of(Register, accessverbs.Register).OnCluster(t, doozertest.Options{Keys: true}, func(t *testing.T, n *clitest.Node) {
+		n.Addr = n.Cluster.KeyFile()
+		test(t, n)
+	})
+}
+
+// addMonitor writes mon.key, which may read everything with limit requests per second.
+func addMonitor(t *testing.T, n *clitest.Node, limit int) {
+	clitest.Step{Line: "access add mon --out mon.key --read '/**'"}.On(t, n)
+	rule, err := n.DB.Get(t.Context(), "/ctl/access/mon")
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.Write(t, rule.Path, fmt.Sprintf("%s\nlimit %d/s\n", rule.Value, limit))
+}
+
+// After the outage of a database, many cron jobs have failed. A distant caller with a low limit gets them
+// all, and learns which of them still have a machine.
+func TestProblemsWithManyFailedJobs(t *testing.T) {
+	withKeys(t, func(t *testing.T, n *clitest.Node) {
+		addMonitor(t, n, 5)
+		failJobs(t, n, 300)
 		n.Cluster.SlowClients(doozertest.Link{Delay: 20 * time.Millisecond})
-		const lastTwo = `.*once --now j298\n.*j299 failed\n[^\n]*\n *No machine runs it.*`
-		clitest.Step{Line: "problems", Status: cli.StatusCondition, Stdout: lastTwo, Stderr: " *"}.On(t, n)
+		const lastTwo = `job: .*once --now j298\n.*j299 failed\n[^\n]*\n *No machine runs it.*`
+		clitest.Step{Line: "-a mon.key problems", Status: cli.StatusCondition, Stdout: lastTwo, Stderr: " *"}.On(t, n)
+	})
+}
+
+// A node that enforces the limit of a key does not count as unreachable.
+func TestStatusWithALimit(t *testing.T) {
+	withKeys(t, func(t *testing.T, n *clitest.Node) {
+		addMonitor(t, n, 2)
+		for range 3 {
+			clitest.Step{Line: "-a mon.key status", Stdout: ".*1 of 1 reachable.*"}.On(t, n)
+		}
+	})
+}
+
+// A failed job is said to have no machine only if the key may read its lock. Its check is complete either way.
+func TestFailedJobsWithNarrowRights(t *testing.T) {
+	const hasMachine, hasNone = `.*once --now j000\n.*once --now j001\n.*`, `.*once --now j000\n.*j001 failed\n[^\n]*\n *No machine runs it.*`
+	withKeys(t, func(t *testing.T, n *clitest.Node) {
+		failJobs(t, n, 2)
+		for i, c := range []struct{ rights, stdout string }{
+			{"", hasMachine},
+			{"--read '/lock/once/j00/**'", hasMachine},
+			{"--read '/lock/once/j001/**'", hasNone},
+			{"--read '/lock/once/**'", hasNone},
+			{"--read '/lock/once/**' --read '/session/*'", hasNone},
+			{"--read '/lock/**' --except /lock/once/j000", hasNone},
+			{"--read '/lock/**' --except /lock/once", hasMachine},
+		} {
+			clitest.Step{Line: fmt.Sprintf("access add k%d --out k%[1]d.key --read '/once/*' %s", i, c.rights)}.On(t, n)
+			clitest.Step{
+				Line: fmt.Sprintf("-a k%d.key problems", i), Status: cli.StatusCondition, Stdout: c.stdout,
+				Stderr: `.*could not check all of (rollout, )?redis, run, .*`,
+			}.On(t, n)
+		}
 	})
 }
 
