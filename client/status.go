@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -173,15 +174,17 @@ func (c *Client) requestStatus(ctx context.Context, addr string, req *doozerpb.S
 	late := time.AfterFunc(c.cfg.statusTimeout, func() { cancel(context.DeadlineExceeded) })
 	defer late.Stop()
 	restart := sync.OnceFunc(func() { late.Reset(c.cfg.statusTimeout) })
+	var refusal error
 	for {
 		res, err := c.router.Nodes.Status(ctx, addr, req, grpc.WithStatsHandler(connectHook(restart)))
 		if err != nil && ctx.Err() != nil {
-			return nil, status.FromContextError(context.Cause(ctx)).Err()
+			return nil, cmp.Or(refusal, status.FromContextError(context.Cause(ctx)).Err())
 		}
 		pause := time.Duration(protoErrorIn(err).GetRetryMs()) * time.Millisecond
 		if pause == 0 || sleep.For(ctx, max(pause, minStatusPause)) != nil {
 			return res, err
 		}
+		refusal = err
 	}
 }
 
