@@ -73,8 +73,11 @@ func (ps *PinnedStore) ringProblems(ctx context.Context) (found []Problem, err e
 			Advice: "Programs can't use its file, and no valid version was found. Correct it.", Command: []string{"edit", file},
 			Alternatives: or("If the ring is retired, delete it", "del", file),
 		}
-		for f := range ps.earlierVersions(ctx, file, r.Rev) {
-			if _, err := ring.Decode(f.Value); err == nil {
+		for f, readErr := range ps.earlierVersions(ctx, file, r.Rev) {
+			if readErr != nil {
+				p.Advice = "Programs can't use its file, and its history could not be read. Correct it."
+				err = cmp.Or(err, readErr)
+			} else if _, err := ring.Decode(f.Value); err == nil {
 				p.Advice = "Programs can't use its file. Return to the last valid version."
 				p.Command = revertCommand(file, f.Rev)
 				break

@@ -1,11 +1,16 @@
 package cluster
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/inspect"
@@ -173,9 +178,9 @@ func withKeys(t *testing.T, test func(*testing.T, *clitest.Node)) {
 	})
 }
 
-// addMonitor writes mon.key, which may read everything with limit requests per second.
-func addMonitor(t *testing.T, n *clitest.Node, limit int) {
-	clitest.Step{Line: "access add mon --out mon.key --read '/**'"}.On(t, n)
+// addMonitor writes mon.key, which has the given rights and limit requests per second.
+func addMonitor(t *testing.T, n *clitest.Node, rights string, limit int) {
+	clitest.Step{Line: "access add mon --out mon.key " + rights}.On(t, n)
 	rule, err := n.DB.Get(t.Context(), "/ctl/access/mon")
 	if err != nil {
 		t.Fatal(err)
@@ -187,7 +192,7 @@ func addMonitor(t *testing.T, n *clitest.Node, limit int) {
 // all, and learns which of them still have a machine.
 func TestProblemsWithManyFailedJobs(t *testing.T) {
 	withKeys(t, func(t *testing.T, n *clitest.Node) {
-		addMonitor(t, n, 5)
+		addMonitor(t, n, "--read '/**'", 5)
 		failJobs(t, n, 300)
 		n.Cluster.SlowClients(doozertest.Link{Delay: 20 * time.Millisecond})
 		const lastTwo = `job: .*once --now j298\n.*j299 failed\n[^\n]*\n *No machine runs it.*`
@@ -195,12 +200,61 @@ func TestProblemsWithManyFailedJobs(t *testing.T) {
 	})
 }
 
+// A key that may not read sessions doesn't use up its limit by asking for each.
+func TestProblemsWithManyDeniedSessions(t *testing.T) {
+	withKeys(t, func(t *testing.T, n *clitest.Node) {
+		addMonitor(t, n, "--read '/once/*' --read '/lock/once/**' --read '/ring/*'", 5)
+		failJobs(t, n, 300)
+		clitest.Step{
+			Line: "-a mon.key problems", Status: cli.StatusCondition, Stdout: "job: .*",
+			Stderr: ".*could not check all of rollout, redis, run, flag, lock, queue: .*denied.*",
+		}.On(t, n)
+	})
+}
+
+// A slow check may use all of the time, while the later ones run beside it.
+func TestProblemsWithASlowCheck(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		for i := range 200 {
+			n.Write(t, fmt.Sprintf("/once/j%03d", i), `{"v":1,"due":"2000-01-01T00:00:00Z","took_ms":1,"next":"2000-01-02T00:00:00Z"}`)
+		}
+		n.Write(t, "/queue/mail/buried/1", "")
+		n.Cluster.SlowClients(doozertest.Link{Delay: 20 * time.Millisecond}) // 8 s for the jobs
+		clitest.Step{Line: "problems", Status: cli.StatusCondition, Stdout: "job: .*j199 is overdue.*queue: .*", Stderr: " *"}.On(t, n)
+	})
+}
+
 // A node that enforces the limit of a key does not count as unreachable.
 func TestStatusWithALimit(t *testing.T) {
 	withKeys(t, func(t *testing.T, n *clitest.Node) {
-		addMonitor(t, n, 2)
+		addMonitor(t, n, "--read '/**'", 2)
 		for range 3 {
 			clitest.Step{Line: "-a mon.key status", Stdout: ".*1 of 1 reachable.*"}.On(t, n)
+		}
+
+		// If other programs use up the limit, that is the reason, wherever the time ends.
+		ctx, cancel := context.WithCancel(t.Context())
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		defer cancel()
+		db, err := client.Open(ctx, "mon.key", client.WithDialOptions(grpc.WithContextDialer(n.Cluster.Dial)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Close()
+		for range 50 {
+			wg.Go(func() {
+				for ctx.Err() == nil {
+					_, _ = db.Rev(ctx)
+				}
+			})
+		}
+		for delay := time.Duration(0); delay <= 60*time.Millisecond; delay += 10 * time.Millisecond {
+			n.Cluster.SlowClients(doozertest.Link{Delay: delay})
+			list, err := db.Status(ctx)
+			if err != nil || !list[0].Reachable && !errors.Is(list[0].Err, client.ErrOverloaded) {
+				t.Errorf("with a delay of %v: %+v, %v", delay, list, err)
+			}
 		}
 	})
 }
@@ -233,7 +287,7 @@ func TestFailedJobsWithNarrowRights(t *testing.T) {
 func TestProblemsWithManyDirectories(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		var reports client.Txn
-		for i := range 300 {
+		for i := range 450 {
 			note := fmt.Sprintf(`{"exec":{"dirs":[{"path":"/hosts/%d","files":1}],"seen":99,"state":"current"}}`, i)
 			reports.Do = append(reports.Do, client.SetOp(fmt.Sprintf("/session/%032x", i), []byte(`{"v":1,"ttl_ms":120000,"note":`+note+`}`)))
 		}
