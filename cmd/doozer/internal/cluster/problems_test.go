@@ -233,15 +233,15 @@ func TestStatusWithALimit(t *testing.T) {
 		}
 
 		// If other programs use up the limit, that is the reason, wherever the time ends.
-		ctx, cancel := context.WithCancel(t.Context())
-		var wg sync.WaitGroup
-		defer wg.Wait()
-		defer cancel()
-		db, err := client.Open(ctx, "mon.key", client.WithDialOptions(grpc.WithContextDialer(n.Cluster.Dial)))
+		db, err := client.Open(t.Context(), "mon.key", client.WithDialOptions(grpc.WithContextDialer(n.Cluster.Dial)))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer db.Close()
+		ctx, cancel := context.WithCancel(t.Context())
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		defer cancel()
 		for range 50 {
 			wg.Go(func() {
 				for ctx.Err() == nil {
