@@ -212,6 +212,20 @@ func TestProblemsWithManyDeniedSessions(t *testing.T) {
 	})
 }
 
+// A rule that hides one session hides no other.
+func TestProblemsWithOneDeniedSession(t *testing.T) {
+	withKeys(t, func(t *testing.T, n *clitest.Node) {
+		clitest.Step{Line: fmt.Sprintf("access add mon --out mon.key --read '/**' --except /session/%032x", 0)}.On(t, n)
+		failJobs(t, n, 1)
+		n.Write(t, "/once/j001", `{"v":1,"due":"2000-01-01T00:00:00Z","took_ms":1,"error":"no database"}`)
+		n.Write(t, fmt.Sprintf("/lock/once/j001/e/%032x-1", 1), `{"v":1}`) // its session has ended
+		clitest.Step{
+			Line: "-a mon.key problems", Status: cli.StatusCondition,
+			Stdout: `.*once --now j000\n.*No machine runs it.*`, Stderr: ".*could not check all of .*",
+		}.On(t, n)
+	})
+}
+
 // A slow check may use all of the time, while the later ones run beside it.
 func TestProblemsWithASlowCheck(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
